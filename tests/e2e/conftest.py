@@ -36,12 +36,12 @@ LONGEST = ("test_hdfs", "test_faults", "test_partitions", "test_posix", "test_re
 # Of so many sets of parameters that each take a node of its own, scripts/test.sh runs these few, spread over all of
 # them. With "all" it runs every one, and so does pytest alone.
 FEWER = {
-    "test_who_reads_while_a_file_is_cut_gets_no_zeros": 3,
+    "test_a_read_during_truncation_returns_no_zeros": 3,
     "test_a_damaged_metastore_is_made_anew": 5,
     "test_calls_are_answered_while_a_server_is_away": 3,
     "test_a_damaged_cache_file_is_fetched_again": 5,
     "test_a_signal_ends_whoever_waits_for_a_server": 3,
-    "test_who_writes_to_a_file_without_a_name_leaves_the_name_alone": 8,
+    "test_writing_to_an_unlinked_file_does_not_affect_its_old_name": 8,
     "test_a_ufs_file_that_changes_is_never_mixed": 8,
     "test_fill_lays_the_field_of_all_messages_end_to_end": 4,
 }

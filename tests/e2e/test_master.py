@@ -1,4 +1,4 @@
-"""The master by itself: every RPC over gRPC, over a local under file system."""
+"""The master alone: every gRPC call, with a local UFS."""
 
 import os
 import shutil
@@ -29,7 +29,7 @@ NEVER_SYNC, ALWAYS_SYNC = -1, 0
 
 
 def fails(code, call, *arguments, **keywords):
-    """The call fails with this code: its message."""
+    """Assert that the call fails with this code, and return its message."""
     with pytest.raises(grpc.RpcError) as failure:
         call(*arguments, **keywords)
     assert failure.value.code() == code, failure.value.details()
@@ -66,7 +66,7 @@ def root(node):
 
 
 def create(channel, path, length=None, **options):
-    """A file, completed when a length is given (written through for a length above 0)."""
+    """Create a file, and complete it if a length is given (as written through if above 0)."""
     options.setdefault("recursive", True)
     info = channel.fs("CreateFile", path=path, options=options).fileInfo
     if length is not None:
@@ -80,7 +80,7 @@ def names(infos):
 
 
 class FakeWorker:
-    """What a worker says to the master, without its data."""
+    """A worker that makes its RPCs to the master but stores no data."""
 
     def __init__(self, channel, host="worker-1", port=29999):
         self.channel = channel
@@ -166,7 +166,7 @@ def test_a_created_file_has_what_clients_need(node, root):
     assert (parent.inAlluxioPercentage, parent.replicationMax) == (0, 0)
 
 
-def test_an_absent_path_is_not_found_with_alluxios_words(root):
+def test_an_absent_path_is_not_found_with_alluxios_message(root):
     assert fails(NOT_FOUND, root.status, "/nope") == 'Path "/nope" does not exist.'
     assert not root.fs("Exists", path="/nope").exists
     assert fails(NOT_FOUND, root.list, "/nope") == 'Path "/nope" does not exist.'
@@ -177,12 +177,12 @@ def test_relative_and_dotted_paths_are_invalid(root):
         fails(INVALID_ARGUMENT, root.status, path)
 
 
-def test_a_uri_of_alluxio_is_a_path(node, root):
+def test_an_alluxio_uri_is_accepted_as_a_path(node, root):
     create(root, "/u", 0)
     assert root.status(f"alluxio://{node.master_address}/u").path == "/u"
 
 
-def test_creating_what_exists_fails_with_alluxios_words(root):
+def test_creating_an_existing_path_fails_with_alluxios_message(root):
     create(root, "/f", 0)
     root.fs("CreateDirectory", path="/d")
     assert fails(ALREADY_EXISTS, create, root, "/f") == (
@@ -205,7 +205,7 @@ def test_overwrite_replaces_a_file(root):
     assert not root.status("/f").completed
 
 
-def test_missing_parents_are_made_only_when_asked(root):
+def test_missing_parents_are_created_only_if_recursive(root):
     fails(NOT_FOUND, create, root, "/a/b/f", recursive=False)
     fails(NOT_FOUND, root.fs, "CreateDirectory", path="/a/b/c")
     create(root, "/a/b/f", 0, recursive=True)
@@ -218,7 +218,7 @@ def test_a_block_size_below_one_is_invalid(root):
     fails(INVALID_ARGUMENT, create, root, "/f", blockSizeBytes=-5)
 
 
-def test_names_up_to_the_limit_are_taken_and_longer_ones_not(root):
+def test_name_length_is_limited_to_255_bytes(root):
     create(root, "/" + "n" * 255, 0)
     assert root.status("/" + "n" * 255).name == "n" * 255
     fails(INVALID_ARGUMENT, create, root, "/" + "n" * 256)
@@ -227,7 +227,7 @@ def test_names_up_to_the_limit_are_taken_and_longer_ones_not(root):
     assert root.status(deep).folder
 
 
-def test_a_listing_is_in_order_of_names_and_in_messages(root):
+def test_a_listing_is_sorted_by_name_and_streamed(root):
     root.fs("CreateDirectory", path="/d")
     for name in ("b", "a", "c", "ab", "B"):
         create(root, f"/d/{name}", 0)
@@ -243,7 +243,7 @@ def test_a_listing_without_mount_info_leaves_it_out(root):
     assert not info.HasField("ufsPath") and not info.HasField("mountId")
 
 
-def test_a_partial_listing_goes_on_where_it_stopped(root):
+def test_a_partial_listing_resumes_where_it_stopped(root):
     for name in ("a", "b", "c", "d"):
         create(root, f"/l/{name}/x", 0)
 
@@ -281,8 +281,8 @@ def test_a_partial_listing_does_not_begin_in_a_private_directory(root, alice):
         assert [info.path for info in found.fileInfos] == ["/home/b", "/home/b/known"]
 
 
-def test_anybody_may_remove_a_tree_as_deep_as_a_path_allows(node, root, alice):
-    """Each directory in it is looked at: here, and in the UFS where it is persisted."""
+def test_an_ordinary_user_can_remove_a_tree_of_maximum_depth(node, root, alice):
+    """The removal visits every directory in the namespace and, if persisted, in the UFS."""
     root.fs("CreateDirectory", path="/t", options={"mode": mode(0o777)})
     for write_type in (MUST_CACHE, CACHE_THROUGH):
         alice.fs("CreateDirectory", path="/t" + "/d" * often(2000),
@@ -291,7 +291,7 @@ def test_anybody_may_remove_a_tree_as_deep_as_a_path_allows(node, root, alice):
         assert alice.list("/t") == [] and not (node.ufs / "t/d").exists()
 
 
-def test_delete_refuses_what_it_must_and_deletes_the_rest(root):
+def test_delete_and_its_error_cases(root):
     create(root, "/d/f", 0)
     assert fails(FAILED_PRECONDITION, root.fs, "Remove", path="/d") == (
         "Cannot delete non-empty directory /d because recursive is set to false")
@@ -306,7 +306,7 @@ def test_delete_refuses_what_it_must_and_deletes_the_rest(root):
     assert root.list("/") == []
 
 
-def test_rename_moves_and_refuses_what_it_must(root):
+def test_rename_and_its_error_cases(root):
     create(root, "/a/f", 0)
     create(root, "/b/g", 0)
     root.fs("Rename", path="/a/f", dstPath="/b/f")
@@ -326,7 +326,7 @@ def test_rename_moves_and_refuses_what_it_must(root):
     assert names(root.list("/c")) == ["g"] and root.status("/c/g").fileId == before
 
 
-def test_a_repeated_change_is_made_once(root):
+def test_a_retried_change_is_applied_once(root):
     options = {"commonOptions": common(operationId=operation())}
     first = root.fs("CreateFile", path="/f", options=options).fileInfo
     again = root.fs("CreateFile", path="/f", options=options).fileInfo
@@ -341,16 +341,16 @@ def test_a_repeated_change_is_made_once(root):
     assert names(root.list("/")) == ["d"]
 
 
-def test_a_repeated_change_finds_what_it_made_in_the_store_before(node, root):
-    """The master that was asked first died before its journal had the directories. Nobody has listed the one above,
-    and somebody has looked at one of them since."""
+def test_a_retried_mkdir_accepts_its_own_directory_in_the_ufs(node, root):
+    """The master dies before it has journaled the new directories. Their parent has never been
+    listed, and a client looks up one of them before the retry."""
     options = {name: {"writeType": CACHE_THROUGH, "commonOptions": common(operationId=operation())}
                for name in ("new", "seen")}
     above = node.ufs / "d"
     above.mkdir()
     root.status("/d")
     above.rmdir()
-    above.touch()  # so the store refuses: all that the first calls leave is that they have begun
+    above.touch()  # the UFS fails the first calls, so only their start is recorded
     for name in options:
         fails(NOT_FOUND, root.fs, "CreateDirectory", path=f"/d/{name}", options=options[name])
     above.unlink()
@@ -367,9 +367,9 @@ def test_a_repeated_change_finds_what_it_made_in_the_store_before(node, root):
     root.close()
 
 
-def test_a_name_that_is_absent_says_nothing_of_its_directory(node, root):
-    """It is remembered that the file is not there, and the directory is not in the namespace: it may be just being
-    loaded, or was dropped from there."""
+def test_an_absent_name_does_not_imply_an_absent_parent(node, root):
+    """The name is cached as absent, and its directory is not in the namespace. The directory may
+    still exist: it may be loading, or have been dropped from the namespace."""
     (node.ufs / "d" / "sub").mkdir(parents=True)
     (node.ufs / "d" / "f").write_bytes(b"x")
     for name in ("moved", "made"):
@@ -380,7 +380,7 @@ def test_a_name_that_is_absent_says_nothing_of_its_directory(node, root):
     create(root, "/d/sub/made", recursive=False)
 
 
-def test_a_repeated_change_of_attributes_undoes_nothing(node, root):
+def test_a_retried_set_attribute_does_not_undo_a_later_one(node, root):
     put(node, "/f")
     first = {"mode": mode(0o600), "commonOptions": common(operationId=operation())}
     root.fs("SetAttribute", path="/f", options=first)
@@ -392,8 +392,8 @@ def test_a_repeated_change_of_attributes_undoes_nothing(node, root):
     root.fs("SetAttribute", path="/f", options=first)
 
 
-def test_a_directory_that_is_not_removed_stays_in_the_store(node, root):
-    """Somebody makes a name in it just then, which the store does not know."""
+def test_a_directory_whose_removal_fails_stays_in_the_ufs(node, root):
+    """The removal races with the creation of a child that is not in the UFS."""
     kept = 0
     with ThreadPoolExecutor() as pool:
         for number in range(200):
@@ -422,7 +422,7 @@ def test_files_are_found_by_id(root):
 
 # --- Attributes ---
 
-def test_attributes_change_only_where_they_are_given(root):
+def test_set_attribute_changes_only_the_given_fields(root):
     create(root, "/f", 0, mode=mode(0o644))
     root.fs("SetAttribute", path="/f", options={"mode": mode(0o600)})
     root.fs("SetAttribute", path="/f", options={"group": "staff"})
@@ -450,12 +450,12 @@ def test_attributes_change_only_where_they_are_given(root):
         "Owner bob does not belong to the group staff")
 
 
-def test_a_recursive_change_reaches_all_below(root):
+def test_a_recursive_change_applies_to_all_descendants(root):
     for path in ("/d/a", "/d/e/b", "/d/e/f/c"):
         create(root, path, 0)
     root.fs("SetAttribute", path="/d", options={"mode": mode(0o700), "recursive": True})
     assert {info.mode for info in root.list("/d", recursive=True)} == {0o700}
-    # These two reach all without being told to; a mode and a time to live do not.
+    # Pinning and replication are always recursive; mode and TTL are not.
     root.fs("SetAttribute", path="/d", options={"pinned": True, "replicationMax": 3, "mode": mode(0o750),
                                                 "commonOptions": {"ttl": 86400000}})
     info = root.status("/d/e/f/c")
@@ -475,7 +475,7 @@ def test_workers_learn_what_they_may_evict(root):
     assert list(root.call("PosixService", "FindPersisted", file_ids=asked).file_ids) == [files[CACHE_THROUGH]]
 
 
-def test_extended_attributes_by_every_strategy(root):
+def test_every_xattr_update_strategy(root):
     create(root, "/f", 0, xattr={"a": b"1"})
 
     def update(strategy, **values):
@@ -547,7 +547,7 @@ def alice(node):
     channel.close()
 
 
-def test_users_are_held_to_the_permission_bits(root, alice):
+def test_permission_bits_are_enforced(root, alice):
     root.fs("CreateDirectory", path="/open", options={"mode": mode(0o777)})
     root.fs("CreateDirectory", path="/closed", options={"mode": mode(0o700)})
     create(root, "/closed/f", 0)
@@ -566,7 +566,7 @@ def test_users_are_held_to_the_permission_bits(root, alice):
     alice.fs("CheckAccess", path="/open/f", options={"bits": 5})
     alice.status("/open/f", accessMode=5)
     root.fs("SetAttribute", path="/open/f", options={"mode": mode(0o640)})
-    assert alice.status("/open/f").length == 0  # to know of it is not to read it
+    assert alice.status("/open/f").length == 0  # stat needs no read permission
     message = fails(PERMISSION_DENIED, alice.status, "/open/f", accessMode=5)
     assert message.startswith("Permission denied: user=alice, access=r--, path=/open/f: ")
     info = create(alice, "/open/mine", 0)
@@ -574,10 +574,10 @@ def test_users_are_held_to_the_permission_bits(root, alice):
     alice.fs("SetAttribute", path="/open/mine", options={"mode": mode(0o600)})
     fails(PERMISSION_DENIED, alice.fs, "SetAttribute", path="/open/mine",
           options={"owner": "bob"})
-    alice.fs("Remove", path="/open/f")  # it is the directory's matter
+    alice.fs("Remove", path="/open/f")  # depends only on the directory's permissions
 
 
-def test_an_acl_lets_a_named_user_in(root, alice):
+def test_an_acl_grants_access_to_a_named_user(root, alice):
     root.fs("CreateDirectory", path="/d", options={"mode": mode(0o700)})
     fails(PERMISSION_DENIED, alice.list, "/d")
     root.fs("SetAcl", path="/d", action=1, entries=[entry(1, "rx", "alice")])
@@ -604,7 +604,7 @@ def put(node, path, text="x"):
     return target
 
 
-def test_what_the_ufs_has_appears_when_asked(node, root):
+def test_ufs_metadata_is_loaded_on_demand(node, root):
     put(node, "/a/b/f", "hello")
     os.chmod(node.ufs / "a/b/f", 0o640)
     info = root.status("/a/b/f")
@@ -620,7 +620,7 @@ def test_what_the_ufs_has_appears_when_asked(node, root):
     assert names(root.list("/", recursive=True)) == ["a", "b", "f", "g"]
 
 
-def test_once_listed_a_directory_is_trusted_until_it_is_compared(node, root):
+def test_a_listing_is_cached_until_a_metadata_sync(node, root):
     put(node, "/d/f")
     assert names(root.list("/d")) == ["f"]
     put(node, "/d/g")
@@ -631,18 +631,18 @@ def test_once_listed_a_directory_is_trusted_until_it_is_compared(node, root):
     assert names(root.list("/d", loadMetadataType=2)) == ["f", "g", "h"]  # ALWAYS
 
 
-def test_who_asks_for_name_after_name_has_the_others_loaded(node, root):
+def test_repeated_lookups_in_a_directory_load_the_siblings(node, root):
     for number in range(100):
         put(node, f"/d/{number:03d}")
     for number in range(50, 54):
         root.status(f"/d/{number:03d}")
-    for number in range(100):  # known without a look into the under file system
+    for number in range(100):  # served without accessing the UFS
         assert root.status(f"/d/{number:03d}", loadMetadataType=0).length == 1
-    put(node, "/d/new")  # nobody has listed it
+    put(node, "/d/new")  # the directory does not count as listed yet
     assert len(root.list("/d")) == 101
 
 
-def test_a_few_names_of_a_large_directory_do_not_load_it(node, root):
+def test_a_few_lookups_do_not_load_a_large_directory(node, root):
     for number in range(300):
         put(node, f"/d/{number:03d}")
     for number in range(7):
@@ -650,18 +650,18 @@ def test_a_few_names_of_a_large_directory_do_not_load_it(node, root):
     fails(NOT_FOUND, root.status, "/d/200", loadMetadataType=0)
 
 
-def test_a_new_path_is_found_when_it_is_first_asked_for(node, root):
+def test_a_new_ufs_path_is_found_on_its_first_lookup(node, root):
     put(node, "/d/f")
     assert names(root.list("/d")) == ["f"]
     put(node, "/d/g")
-    assert root.status("/d/g").length == 1  # whatever was listed before
+    assert root.status("/d/g").length == 1  # although the earlier listing lacks it
     assert names(root.list("/d")) == ["f", "g"]
 
 
-def test_a_directory_found_by_a_comparison_is_listed_whole(node, root):
+def test_a_directory_found_by_a_sync_is_listed_completely(node, root):
     always = common(syncIntervalMs=ALWAYS_SYNC)
     assert root.list("/", commonOptions=always) == []
-    for number in range(2500):  # some batches
+    for number in range(2500):  # several batches
         put(node, f"/many/{number:04d}")
     assert names(root.list("/", commonOptions=always)) == ["many"]
     for _ in range(2):
@@ -673,14 +673,14 @@ def test_a_directory_found_by_a_comparison_is_listed_whole(node, root):
     assert names(root.list("/other")) == ["x"]
 
 
-def test_load_type_never_does_not_ask(node, root):
+def test_load_type_never_does_not_access_the_ufs(node, root):
     put(node, "/f")
     fails(NOT_FOUND, root.status, "/f", loadMetadataType=0)
     assert root.list("/", loadMetadataType=0) == []
     assert root.status("/f", loadMetadataType=1).length == 1
 
 
-def test_an_absent_path_is_remembered_until_it_is_compared_or_made(node, root):
+def test_an_absent_path_is_cached_until_a_sync(node, root):
     put(node, "/d/f")
     fails(NOT_FOUND, root.status, "/d/late")
     put(node, "/d/late")
@@ -692,7 +692,7 @@ def test_an_absent_path_is_remembered_until_it_is_compared_or_made(node, root):
     assert root.status("/d/other").length == 1
 
 
-def test_changes_in_the_ufs_are_seen_when_compared(node, root):
+def test_a_sync_detects_changes_in_the_ufs(node, root):
     always = common(syncIntervalMs=ALWAYS_SYNC)
     put(node, "/d/same", "one")
     put(node, "/d/gone")
@@ -702,7 +702,7 @@ def test_changes_in_the_ufs_are_seen_when_compared(node, root):
     (node.ufs / "d/gone").unlink()
     second = {info.name: info for info in root.list("/d", commonOptions=always)}
     assert set(second) == {"same", "sub"}
-    assert second["same"].fileId != first["same"].fileId  # new content, new blocks
+    assert second["same"].fileId != first["same"].fileId  # new version, new blocks
     assert second["sub"].fileId == first["sub"].fileId
     os.chmod(node.ufs / "d/sub/f", 0o600)
     before = root.status("/d/sub/f")
@@ -715,7 +715,7 @@ def test_changes_in_the_ufs_are_seen_when_compared(node, root):
     assert not root.status("/d/sub", commonOptions=always).folder
 
 
-def test_an_interval_spares_the_ufs(node, root):
+def test_no_sync_happens_within_the_sync_interval(node, root):
     put(node, "/f", "one")
     long = common(syncIntervalMs=3600000)
     assert root.status("/f", commonOptions=long).length == 3
@@ -724,7 +724,7 @@ def test_an_interval_spares_the_ufs(node, root):
     assert root.status("/f", commonOptions=common(syncIntervalMs=ALWAYS_SYNC)).length == 5
 
 
-def test_files_not_persisted_survive_a_comparison(node, root):
+def test_unpersisted_files_survive_a_sync(node, root):
     put(node, "/d/f")
     root.list("/d")
     create(root, "/d/mine", 0, writeType=MUST_CACHE)
@@ -733,13 +733,13 @@ def test_files_not_persisted_survive_a_comparison(node, root):
     assert root.status("/d/mine", commonOptions=always).persistenceState == "NOT_PERSISTED"
 
 
-def test_a_ufs_file_that_nobody_looked_at_is_not_hidden_by_a_new_one(node, root):
+def test_create_does_not_shadow_an_unloaded_ufs_file(node, root):
     put(node, "/d/f", "precious")
     fails(ALREADY_EXISTS, create, root, "/d/f")
     fails(ALREADY_EXISTS, root.fs, "CreateDirectory", path="/d")
 
 
-def test_a_big_ufs_directory_lists_whole(node, root):
+def test_a_large_ufs_directory_is_listed_completely(node, root):
     directory = node.ufs / "big"
     directory.mkdir()
     for number in range(often(20000)):
@@ -751,7 +751,7 @@ def test_a_big_ufs_directory_lists_whole(node, root):
     assert root.status("/big").length == often(20000)
 
 
-def test_the_same_load_asked_at_once_gives_one_set_of_inodes(node, root):
+def test_concurrent_loads_create_one_set_of_inodes(node, root):
     for number in range(500):
         put(node, f"/c/{number}")
     results = []
@@ -765,7 +765,7 @@ def test_the_same_load_asked_at_once_gives_one_set_of_inodes(node, root):
     assert len(results[0]) == 500
 
 
-def test_an_unreadable_directory_is_an_error_that_is_said(node, root):
+def test_listing_an_unreadable_ufs_directory_fails(node, root):
     if os.geteuid() == 0:
         pytest.skip("root reads everything")
     put(node, "/d/f")
@@ -795,8 +795,8 @@ STUCK = """
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
-/* A look at a name with "stuck" in it takes as long as the gate is there, and says that it waits. */
-static void look(const char *path)
+/* Block on a path containing "stuck" while the gate file exists, and create STUCK_WAITS. */
+static void wait_at_gate(const char *path)
 {
     while (strstr(path, "stuck") != 0 && access(getenv("STUCK_GATE"), F_OK) == 0) {
         close(creat(getenv("STUCK_WAITS"), 0600));
@@ -807,7 +807,7 @@ int fstatat(int fd, const char *path, struct stat *out, int flags)
 {
     static int (*real)(int, const char *, struct stat *, int);
     if (real == 0) real = dlsym(RTLD_NEXT, "fstatat");
-    look(path);
+    wait_at_gate(path);
     return real(fd, path, out, flags);
 }
 long syscall(long number, ...)
@@ -819,7 +819,7 @@ long syscall(long number, ...)
     for (int i = 0; i < 6; i++) a[i] = va_arg(list, long);
     va_end(list);
     if (real == 0) real = dlsym(RTLD_NEXT, "syscall");
-    if (number == SYS_openat2) look((const char *)a[1]);
+    if (number == SYS_openat2) wait_at_gate((const char *)a[1]);
     return real(number, a[0], a[1], a[2], a[3], a[4], a[5]);
 }
 """
@@ -827,7 +827,7 @@ long syscall(long number, ...)
 
 @pytest.fixture
 def stuck_node(make_node, tmp_path):
-    """A master whose looks at UFS names with `stuck` in them wait for tmp_path/gate to go."""
+    """A master whose accesses to UFS names containing `stuck` block while tmp_path/gate exists."""
     if "ALLUXD_SANITIZED" in os.environ:
         pytest.skip("a sanitizer must be loaded first")
     (tmp_path / "stuck.c").write_text(STUCK)
@@ -844,7 +844,7 @@ def stuck_node(make_node, tmp_path):
     return node
 
 
-def test_a_ufs_that_does_not_answer_holds_up_nobody_else(stuck_node, tmp_path):
+def test_a_hung_ufs_does_not_block_other_requests(stuck_node, tmp_path):
     node = stuck_node
     channel = Channel(node.master_address)
     directory = tmp_path / "slow"
@@ -861,7 +861,7 @@ def test_a_ufs_that_does_not_answer_holds_up_nobody_else(stuck_node, tmp_path):
     assert channel.status("/other").length == 1  # another mount
     create(channel, "/new/f", 0)
     assert names(channel.list("/new")) == ["f"]
-    assert channel.status("/slow/known").name == "known"  # memory
+    assert channel.status("/slow/known").name == "known"  # served from memory
     assert channel.fs("GetMountTable").mountPoints["/"].ufsCapacityBytes > 0
     assert not any(call.done() for call in waiting)
     node.gate.unlink()
@@ -870,7 +870,7 @@ def test_a_ufs_that_does_not_answer_holds_up_nobody_else(stuck_node, tmp_path):
     channel.close()
 
 
-def test_a_ufs_that_does_not_answer_does_not_hold_a_stop(stuck_node):
+def test_a_hung_ufs_does_not_block_shutdown(stuck_node):
     node = stuck_node
     channel = Channel(node.master_address)
     create(channel, "/f", 0)
@@ -887,8 +887,8 @@ def test_a_ufs_that_does_not_answer_does_not_hold_a_stop(stuck_node):
     channel.close()
 
 
-def test_two_files_renamed_to_one_name_at_once_are_both_kept(stuck_node):
-    """The first waits for the UFS when the second one comes."""
+def test_concurrent_renames_to_one_name_lose_no_file(stuck_node):
+    """The first rename is blocked in the UFS when the second one arrives."""
     node = stuck_node
     channel = Channel(node.master_address)
     for name in ("x", "y", "other"):
@@ -899,12 +899,12 @@ def test_two_files_renamed_to_one_name_at_once_are_both_kept(stuck_node):
         return channel.call_future("FileSystemMasterClientService", "Rename", path=f"/{name}",
                                    dstPath=to)
     node.gate.unlink()
-    channel.list("/")  # so that nobody looks there for the new name
+    channel.list("/")  # so that the master does not look up the new name in the UFS
     node.gate.touch()
     moves = [rename("x", "/stuck")]
     wait_until(lambda: not (node.ufs / "x").exists(), "the first is renamed in the UFS")
     moves.append(rename("y", "/stuck"))
-    rename("other", "/another").result()  # the second one had its time, too
+    rename("other", "/another").result()  # gives the second rename time to start
     node.gate.unlink()
     moves[0].result()
     fails(ALREADY_EXISTS, moves[1].result)
@@ -913,7 +913,7 @@ def test_two_files_renamed_to_one_name_at_once_are_both_kept(stuck_node):
 
 
 def test_a_refused_rename_leaves_both_directories_in_the_ufs(stuck_node):
-    """A file is made in the empty directory while the UFS has the other one in its place."""
+    """A file is created in the empty target after the UFS has already replaced that directory."""
     node = stuck_node
     channel = Channel(node.master_address)
     node.gate.unlink()
@@ -922,7 +922,7 @@ def test_a_refused_rename_leaves_both_directories_in_the_ufs(stuck_node):
     channel.list("/", recursive=True)
     node.gate.touch()
     move = channel.call_future("PosixService", "RenameReplace", path="/d", dst_path="/stuck")
-    wait_until(lambda: not (node.ufs / "d").exists(), "it is renamed in the UFS")
+    wait_until(lambda: not (node.ufs / "d").exists(), "the directory is renamed in the UFS")
     create(channel, "/stuck/x", 0)
     node.gate.unlink()
     fails(FAILED_PRECONDITION, move.result)
@@ -933,20 +933,20 @@ def test_a_refused_rename_leaves_both_directories_in_the_ufs(stuck_node):
     channel.close()
 
 
-def test_a_rename_that_was_given_up_while_it_waited_holds_up_nobody(stuck_node):
+def test_a_rename_cancelled_while_waiting_blocks_nothing(stuck_node):
     node = stuck_node
     channel = Channel(node.master_address)
     for name in ("x", "y"):
         put(node, f"/{name}", name)
     node.gate.unlink()
-    channel.list("/")  # so that nobody looks there for the new name
+    channel.list("/")  # so that the master does not look up the new name in the UFS
     node.gate.touch()
     moves = [channel.call_future("FileSystemMasterClientService", "Rename", path="/x",
                                  dstPath="/stuck")]
     wait_until(lambda: not (node.ufs / "x").exists(), "the first is renamed in the UFS")
     moves.append(channel.call_future("FileSystemMasterClientService", "Rename", path="/y",
                                      dstPath="/stuck"))
-    channel.status("/y")  # it has come
+    channel.status("/y")  # the second rename has arrived
     moves[1].cancel()
     channel.fs("Remove", path="/y")
     assert not (node.ufs / "y").exists() and not moves[0].done()
@@ -986,9 +986,9 @@ def test_a_mount_option_that_is_too_long_is_refused(root, tmp_path):
           options={"properties": {"k" * 65537: "v"}})
 
 
-# --- Carried to the UFS ---
+# --- Propagation to the UFS ---
 
-def test_directories_written_through_are_made_there(node, root):
+def test_write_through_directories_are_created_in_the_ufs(node, root):
     root.fs("CreateDirectory", path="/a/b", options={
         "recursive": True, "writeType": CACHE_THROUGH, "mode": mode(0o750)})
     made = (node.ufs / "a/b").stat()
@@ -1002,7 +1002,7 @@ def test_a_file_written_through_is_persisted_with_its_ancestors(node, root):
     root.fs("CreateDirectory", path="/n")  # not persisted yet
     info = create(root, "/n/f", writeType=CACHE_THROUGH)
     assert info.persisted and info.persistenceState == "PERSISTED"
-    put(node, "/n/f", "written")  # what the worker does
+    put(node, "/n/f", "written")  # simulates the worker
     root.fs("CompleteFile", path="/n/f", options={"ufsLength": 7})
     info = root.status("/n/f")
     assert info.completed and info.length == 7 and len(info.blockIds) == 1
@@ -1020,7 +1020,7 @@ def test_an_overwrite_that_is_refused_leaves_the_old_file(node, root):
     assert (node.ufs / "f").read_text() == "old" and root.status("/f").length == 3
 
 
-def test_delete_is_carried_to_the_ufs(node, root):
+def test_delete_propagates_to_the_ufs(node, root):
     put(node, "/d/f")
     put(node, "/d/e/g")
     root.list("/d", recursive=True)
@@ -1036,7 +1036,7 @@ def test_delete_in_alluxio_only_leaves_the_ufs(node, root):
     root.status("/f")
     root.fs("Remove", path="/f", options={"alluxioOnly": True})
     assert (node.ufs / "f").exists()
-    assert root.status("/f").length == 1  # and it is found again
+    assert root.status("/f").length == 1  # loaded again from the UFS
 
 
 def test_unknown_content_in_the_ufs_is_not_deleted_unchecked(node, root):
@@ -1051,7 +1051,7 @@ def test_unknown_content_in_the_ufs_is_not_deleted_unchecked(node, root):
     assert not (node.ufs / "d").exists()
 
 
-def test_recursive_changes_reach_what_nobody_has_listed(node, root):
+def test_recursive_changes_include_unloaded_paths(node, root):
     for folder in ("removed", "changed"):
         put(node, f"/{folder}/a/b/f")
     root.fs("Remove", path="/removed", options={"recursive": True})
@@ -1060,7 +1060,7 @@ def test_recursive_changes_reach_what_nobody_has_listed(node, root):
     assert {info.mode for info in root.list("/changed", recursive=True)} == {0o700}
 
 
-def test_who_may_not_remove_a_tree_does_not_have_it_loaded(node, root, alice):
+def test_a_denied_recursive_change_does_not_load_the_tree(node, root, alice):
     put(node, "/d/a/f")
     for call, options in (("Remove", {}), ("SetAttribute", {"mode": mode(0o700)})):
         fails(PERMISSION_DENIED, alice.fs, call, path="/d", options={"recursive": True, **options})
@@ -1073,10 +1073,10 @@ def test_a_directory_with_unloaded_children_is_not_empty(node, root):
     assert (node.ufs / "d/f").exists()
 
 
-def test_rename_is_carried_to_the_ufs(node, root):
+def test_rename_propagates_to_the_ufs(node, root):
     put(node, "/d/f", "text")
     before = root.status("/d/f")
-    root.fs("CreateDirectory", path="/n")  # not persisted: made in the UFS by the rename
+    root.fs("CreateDirectory", path="/n")  # not persisted: the rename creates it in the UFS
     root.fs("Rename", path="/d/f", dstPath="/n/g")
     assert (node.ufs / "n/g").read_text() == "text" and not (node.ufs / "d/f").exists()
     after = root.status("/n/g", commonOptions=common(syncIntervalMs=ALWAYS_SYNC))
@@ -1086,11 +1086,11 @@ def test_rename_is_carried_to_the_ufs(node, root):
     assert (node.ufs / "moved").is_dir() and not (node.ufs / "d").exists()
 
 
-def test_a_new_content_takes_the_place_of_its_file_alone(root):
+def test_a_conditional_replace_requires_the_expected_file_id(root):
     def put_in_place(existing_id):
         root.call("PosixService", "RenameReplace", path="/new", dst_path="/f", existing_id=existing_id)
     create(root, "/new", 0)
-    fails(grpc.StatusCode.ABORTED, put_in_place, 1)  # none is there
+    fails(grpc.StatusCode.ABORTED, put_in_place, 1)  # the target does not exist
     assert names(root.list("/")) == ["new"]
     create(root, "/f", 0)
     fails(grpc.StatusCode.ABORTED, put_in_place, 1)
@@ -1099,8 +1099,9 @@ def test_a_new_content_takes_the_place_of_its_file_alone(root):
     assert names(root.list("/")) == ["f"]
 
 
-def test_a_content_that_takes_its_place_in_the_ufs_meets_no_change_of_the_namespace_alone(node, root):
-    """What the UFS has replaced cannot be put back. So the journal would follow it, over the other change."""
+def test_a_replace_in_the_ufs_is_serialized_with_namespace_only_changes(node, root):
+    """A replace in the UFS cannot be undone, so its journal entry would override the other
+    change."""
     for number in range(30):
         path, stored, cached = (f"/{name}{number}" for name in "fsc")
         put(node, stored, "text")
@@ -1119,8 +1120,8 @@ def test_a_content_that_takes_its_place_in_the_ufs_meets_no_change_of_the_namesp
         assert (node.ufs / path[1:]).exists() == (number % 2 == 1 and codes[0] == grpc.StatusCode.OK)
 
 
-def test_changes_and_comparisons_at_once_lose_nothing(node, root):
-    """Files move and go while others compare the same directories with the UFS all the time."""
+def test_concurrent_changes_and_syncs_lose_nothing(node, root):
+    """Files are renamed and removed while other clients continuously sync the same directories."""
     always = common(syncIntervalMs=ALWAYS_SYNC)
     workers, rounds = 4, 60
     for worker in range(workers):
@@ -1144,24 +1145,24 @@ def test_changes_and_comparisons_at_once_lose_nothing(node, root):
             problems.append(error)
         channel.close()
 
-    def compare():
+    def sync():
         channel = Channel(node.master_address)
         while not stop.is_set():
             try:
                 channel.list("/", recursive=True, commonOptions=always)
             except grpc.RpcError as error:
-                if error.code() != UNAVAILABLE:  # changes faster than it can be compared
+                if error.code() != UNAVAILABLE:  # the tree changes faster than it can be synced
                     problems.append(error)
                     break
         channel.close()
     changers = [threading.Thread(target=change, args=(worker,)) for worker in range(workers)]
-    comparers = [threading.Thread(target=compare) for _ in range(3)]
-    for thread in changers + comparers:
+    syncers = [threading.Thread(target=sync) for _ in range(3)]
+    for thread in changers + syncers:
         thread.start()
     for thread in changers:
         thread.join(DEADLINE_S)
     stop.set()
-    for thread in comparers:
+    for thread in syncers:
         thread.join(DEADLINE_S)
     assert problems == []
     expected = {str(path)[len(str(node.ufs)):] for path in node.ufs.rglob("*")}
@@ -1186,7 +1187,7 @@ def test_a_replaced_persisted_file_stays_in_the_ufs_until_the_new_one_is_deleted
     assert not (node.ufs / "old").exists()
 
 
-def test_mode_and_times_are_carried_to_the_ufs(node, root):
+def test_mode_and_times_propagate_to_the_ufs(node, root):
     put(node, "/f")
     before = root.status("/f")
     root.fs("SetAttribute", path="/f", options={"mode": mode(0o600)})
@@ -1246,7 +1247,7 @@ def test_mounts_nest_are_shown_and_unmounted(node, root, alice, tmp_path):
     assert (tmp_path / "data/f").exists()
 
 
-def test_a_mount_that_cannot_be_is_refused(node, root, tmp_path):
+def test_an_invalid_mount_is_refused(node, root, tmp_path):
     root.fs("CreateDirectory", path="/there")
     for path, ufs in (("/there", tmp_path), ("/no/parent", tmp_path),
                       ("/m", tmp_path / "absent"), ("/m", node.ufs), ("/m", node.ufs / "below"),
@@ -1271,7 +1272,7 @@ def test_a_read_only_mount_refuses_changes(node, root, tmp_path):
     assert not (tmp_path / "f").exists()
 
 
-def test_a_ufs_can_be_cut_off_by_its_administrator(node, root):
+def test_the_ufs_mode_restricts_access(node, root):
     put(node, "/f")
     root.status("/f")
     no_access, read_only, read_write = 1, 2, 3
@@ -1325,7 +1326,7 @@ def test_a_file_is_committed_in_one_change(root):
     assert done.inAlluxioPercentage == 100
 
 
-def test_a_file_is_committed_and_takes_the_place_of_another_in_one_change(node, root):
+def test_commit_and_replace_are_one_change(node, root):
     def commit(to, existing_id, once):
         root.call("PosixService", "CommitInPlace",
                   rename={"path": "/new", "dst_path": to, "existing_id": existing_id, "operation_id": once},
@@ -1339,15 +1340,15 @@ def test_a_file_is_committed_and_takes_the_place_of_another_in_one_change(node, 
     fails(grpc.StatusCode.ABORTED, commit, "/f", 1, operation())
     assert not root.status("/new").completed
     old_id = root.status("/f").fileId
-    for _ in range(2):  # its writer may not have heard it
+    for _ in range(2):  # the writer retries if the reply is lost
         commit("/f", old_id, once)
     done = root.status("/f")
     assert (done.fileId, done.completed, done.length, done.inAlluxioPercentage) == (new.fileId, True, 250, 100)
     assert names(root.list("/")) == ["f"] and (node.ufs / "f").read_text() == "text"
 
 
-def test_a_file_that_others_remove_at_once_was_completed(root):
-    """Its writer, who asks again since he has not heard it, would write it anew."""
+def test_a_retried_commit_succeeds_after_the_file_was_removed(root):
+    """Otherwise a writer that retries after a lost reply would write the file again."""
     for call in (lambda info, once: root.call("PosixService", "CommitFile", file_id=info.fileId, length=0,
                                               operation_id=once),
                  lambda info, once: root.fs("CompleteFile", path="/f", options={
@@ -1359,14 +1360,14 @@ def test_a_file_that_others_remove_at_once_was_completed(root):
         fails(NOT_FOUND, call, info, operation())
 
 
-def test_a_file_of_more_blocks_than_there_can_be_is_refused_at_once(root):
+def test_a_commit_with_too_many_blocks_is_refused_at_once(root):
     worker = FakeWorker(root).register()
     info = create(root, "/f", blockSizeBytes=1, writeType=MUST_CACHE)
     fails(INVALID_ARGUMENT, root.call, "PosixService", "CommitFile", file_id=info.fileId,
           length=1 << 50, worker_id=worker.id)
 
 
-def test_a_block_told_before_its_file_is_committed_stays(root):
+def test_a_block_reported_before_its_file_is_committed_is_kept(root):
     worker = FakeWorker(root).register()
     info = create(root, "/f", blockSizeBytes=100, writeType=MUST_CACHE)
     block = info.fileId & ~0xFFFFFF
@@ -1374,10 +1375,10 @@ def test_a_block_told_before_its_file_is_committed_stays(root):
     root.call("PosixService", "CommitFile", file_id=info.fileId, length=50, worker_id=worker.id)
     assert worker.heartbeat().commandType == common_pb2.Nothing
     assert root.status("/f").inAlluxioPercentage == 100
-    assert list(worker.heartbeat(added=[block + 1]).data) == [block + 1]  # beyond its end
+    assert list(worker.heartbeat(added=[block + 1]).data) == [block + 1]  # past the end of file
 
 
-def test_workers_are_listed_with_what_they_said(root):
+def test_workers_are_listed_with_their_reported_state(root):
     worker = FakeWorker(root).register_by_stream()
     (info,) = root.call("BlockMasterClientService", "GetWorkerInfoList").workerInfos
     assert info.id == worker.id and info.address == worker.address
@@ -1398,7 +1399,7 @@ def test_a_master_that_does_not_know_a_worker_asks_it_to_register(root):
     assert worker.heartbeat().commandType == common_pb2.Nothing
 
 
-def test_blocks_of_deleted_and_freed_files_go_from_the_workers(node, root):
+def test_workers_are_told_to_free_blocks_of_deleted_and_freed_files(node, root):
     put(node, "/f", "x" * 10)
     info = root.status("/f")
     (block,) = info.blockIds
@@ -1415,7 +1416,7 @@ def test_blocks_of_deleted_and_freed_files_go_from_the_workers(node, root):
     assert list(worker.heartbeat().data) == [block]
 
 
-def test_what_must_not_be_freed_is_refused(node, root):
+def test_free_refuses_unpersisted_and_pinned_files(node, root):
     create(root, "/not-persisted", 0)
     assert " /not-persisted " in fails(UNKNOWN, root.fs, "Free", path="/not-persisted")
     put(node, "/d/f")
@@ -1451,7 +1452,7 @@ def test_files_waiting_to_be_persisted_are_pinned_on_the_workers(root):
 # --- The other services ---
 
 def test_configuration_and_its_hash(node):
-    channel = Channel(node.master_address, None)  # without authentication, as clients begin
+    channel = Channel(node.master_address, None)  # unauthenticated, like a client at startup
     answer = channel.call("MetaMasterConfigurationService", "GetConfiguration", rawValue=True)
     values = {one.name: one.value for one in answer.clusterConfigs}
     assert values["alluxio.version"] == "2.9.3" and values["alluxio.underfs.version"]
@@ -1462,7 +1463,7 @@ def test_configuration_and_its_hash(node):
     channel.close()
 
 
-def test_the_masters_services_have_their_versions(node):
+def test_service_versions(node):
     channel = Channel(node.master_address, None)
     expected = {1: 2, 2: 2, 3: 2, 4: 2, 5: 2, 6: 2, 7: 2, 9: 2, 13: 1}
     for service, version in expected.items():
@@ -1473,7 +1474,7 @@ def test_the_masters_services_have_their_versions(node):
     channel.close()
 
 
-def test_the_master_says_who_it_is(node, root):
+def test_master_info_quorum_and_metrics(node, root):
     info = root.call("MetaMasterClientService", "GetMasterInfo").masterInfo
     assert info.rpcPort == node.rpc_port and info.webPort == node.web_port
     assert info.version == "2.9.3" and info.raftJournal and not info.safeMode
@@ -1488,13 +1489,13 @@ def test_the_master_says_who_it_is(node, root):
     assert metrics["Master.FilesCreated"].doubleValue == 1
 
 
-def test_what_is_not_offered_is_refused_at_once(root):
+def test_an_unsupported_job_is_refused_at_once(root):
     fails(INVALID_ARGUMENT, root.fs, "submitJob", request_body=b"x")
 
 
-# --- Life ---
+# --- Startup and restart ---
 
-def test_everything_is_there_after_a_restart(node, root):
+def test_the_namespace_survives_a_restart(node, root):
     create(root, "/d/f", 0, xattr={"a": b"1"})
     root.fs("SetAttribute", path="/d", options={"pinned": True})
     before = root.list("/", recursive=True)
@@ -1540,7 +1541,7 @@ def test_every_acknowledged_create_survives_kill_9(node):
     channel.close()
 
 
-def test_a_journal_that_is_not_formatted_is_said_in_one_line(make_node):
+def test_an_unformatted_journal_is_reported_in_one_line(make_node):
     node = make_node()
     daemon = node.start_master(wait=False)
     assert daemon.process.wait(DEADLINE_S) == 1
@@ -1559,7 +1560,7 @@ def test_a_second_master_on_the_same_journal_is_refused(make_node):
     first.stop()
 
 
-def test_a_port_in_use_is_said_in_one_line(make_node):
+def test_a_port_in_use_is_reported_in_one_line(make_node):
     node = make_node()
     node.format_master()
     first = node.start_master()
@@ -1571,7 +1572,7 @@ def test_a_port_in_use_is_said_in_one_line(make_node):
     first.stop()
 
 
-def test_a_missing_root_ufs_is_said_in_one_line(make_node):
+def test_a_missing_root_ufs_is_reported_in_one_line(make_node):
     node = make_node({"alluxio.master.mount.table.root.ufs": "/nonexistent/ufs"})
     node.format_master()
     daemon = node.start_master(wait=False)
@@ -1613,7 +1614,7 @@ def test_the_metastore_may_be_changed_between_two_starts(make_node):
                                              "alluxio.master.metastore.rocks.inode.cache.size": "4096",
                                              "alluxio.master.metastore.rocks.edge.cache.size": "4096"}],
                          ids=["memory", "no-memory"])
-def test_what_lies_on_the_metastores_disk_is_found_by_every_call(make_node, properties):
+def test_every_call_finds_inodes_that_are_only_on_disk(make_node, properties):
     node = make_node({"alluxio.master.metastore": "ROCKS", **properties})
     node.format_master()
     node.start_master()
@@ -1637,7 +1638,7 @@ def test_what_lies_on_the_metastores_disk_is_found_by_every_call(make_node, prop
     assert listed(node) == {path for path in made if not path.startswith("/a/d5/")}
 
 
-def test_a_lost_or_damaged_metastore_is_made_anew_from_the_journal(make_node):
+def test_a_lost_or_damaged_metastore_is_rebuilt_from_the_journal(make_node):
     node = make_node({"alluxio.master.metastore": "ROCKS",
                       "alluxio.master.journal.checkpoint.period.entries": "100"})
     node.format_master()
@@ -1657,7 +1658,7 @@ def test_a_lost_or_damaged_metastore_is_made_anew_from_the_journal(make_node):
 
 def test_a_master_serves_within_a_second_and_stays_small(make_node):
     took = []
-    for _ in range(3):  # the machine may hold up one of them
+    for _ in range(3):  # a busy machine may delay one start
         node = make_node()
         node.format_master()
         start = time.monotonic()

@@ -1,5 +1,4 @@
-"""What the master does beside files: registration by streams, configuration, metrics, and what it
-looks after by the clock."""
+"""The master's other services: streamed registration, configuration, metrics and periodic tasks."""
 
 import json
 import os
@@ -22,12 +21,12 @@ FAST = {
     "alluxio.master.lost.worker.file.detection.interval": "100ms",
     "alluxio.master.replication.check.interval": "100ms",
 }
-WORKER_TIMEOUT = "10s"  # the test needs its workers for a while before they are lost
+WORKER_TIMEOUT = "10s"  # long enough for the test to use its workers before they time out
 
 
 @pytest.fixture
 def node(make_node):
-    """A master whose clockwork is quick; its worker comes from the test."""
+    """A master with short check intervals. The test supplies the workers."""
     node = make_node({**FAST, "s3a.secretKey": "never-shown"})
     node.format_master()
     node.start_master()
@@ -52,7 +51,7 @@ def exists(channel, path):
         "loadMetadataType": fs_pb2.NEVER}).exists
 
 
-# --- Registration by a stream ---
+# --- Streamed registration ---
 
 class Registration:
     """A RegisterWorkerStream whose messages the test sends one by one."""
@@ -78,7 +77,7 @@ def more_blocks(worker, blocks):
     return request
 
 
-def test_each_message_of_a_registration_is_answered_before_its_end(node, root):
+def test_each_registration_message_is_acknowledged_before_the_stream_ends(node, root):
     for name in "abc":
         put(node, f"/{name}")
     blocks = [root.status(f"/{name}").blockIds[0] for name in "abc"]
@@ -88,7 +87,7 @@ def test_each_message_of_a_registration_is_answered_before_its_end(node, root):
     next(stream.call)
     stream.send(more_blocks(worker, blocks[1:2]))
     next(stream.call)
-    assert root.status("/a").inAlluxioPercentage == 0  # not before it is finished
+    assert root.status("/a").inAlluxioPercentage == 0  # applied only when the stream ends
     stream.send(more_blocks(worker, blocks[2:]))
     next(stream.call)
     stream.half_close()
@@ -96,7 +95,7 @@ def test_each_message_of_a_registration_is_answered_before_its_end(node, root):
     assert [root.status(f"/{name}").inAlluxioPercentage for name in "abc"] == [100] * 3
 
 
-def test_a_registration_of_a_million_blocks_is_taken_in(root):
+def test_a_registration_of_a_million_blocks_is_accepted(root):
     blocks = [number << 24 for number in range(1000, 1000 + often(1_000_000))]
     worker = FakeWorker(root)
     worker.register_by_stream(blocks)
@@ -105,7 +104,7 @@ def test_a_registration_of_a_million_blocks_is_taken_in(root):
     assert command.commandType == common_pb2.Free and set(command.data) <= set(blocks)
 
 
-def test_a_registration_that_begins_in_the_middle_is_refused(root):
+def test_a_registration_without_its_first_message_is_refused(root):
     worker = FakeWorker(root)
     stream = Registration(worker)
     stream.send(more_blocks(worker, [1 << 24]))
@@ -127,7 +126,7 @@ def test_an_unknown_worker_cannot_register(root):
     fails(NOT_FOUND, list, answers)
 
 
-def test_a_registration_that_is_broken_off_changes_nothing(node, root):
+def test_a_cancelled_registration_changes_nothing(node, root):
     put(node, "/f")
     (block,) = root.status("/f").blockIds
     worker = FakeWorker(root)
@@ -149,7 +148,7 @@ def configuration(channel, **options):
     return answer, {one.name: one for one in answer.clusterConfigs}
 
 
-def test_clients_get_what_the_cluster_sets_and_no_secrets(make_node):
+def test_clients_get_the_cluster_configuration_without_secrets(make_node):
     node = make_node({"alluxio.user.file.writetype.default": "CACHE_THROUGH",
                       "alluxio.user.hostname": "here", "aws.secretKey": "secret",
                       "alluxio.worker.tieredstore.levels": "1"})
@@ -161,7 +160,7 @@ def test_clients_get_what_the_cluster_sets_and_no_secrets(make_node):
     assert "SITE_PROPERTY" in raw["alluxio.user.file.writetype.default"].source
     assert "alluxio.user.hostname" not in raw and "s3a.secretKey" not in raw
     assert "alluxio.worker.tieredstore.levels" not in raw
-    assert "alluxio.user.block.size.bytes.default" not in raw  # a default: clients have it
+    assert "alluxio.user.block.size.bytes.default" not in raw  # clients know the defaults
     _, shown = configuration(channel, rawValue=False)
     assert shown["alluxio.user.block.size.bytes.default"].source == "DEFAULT"
     assert shown["s3a.secretKey"].value == "******"
@@ -205,7 +204,7 @@ def test_path_defaults_are_kept_and_change_the_hash(node, root):
     again.close()
 
 
-def test_workers_are_told_which_paths_have_parts_of_the_cache(root):
+def test_workers_receive_the_cache_share_and_policy_of_each_path(root):
     policy = "alluxd.worker.cache.policy"
     root.call(CONF, "SetPathConfiguration", path="/parted",
               properties={"alluxd.worker.cache.percent": "25", policy: "lru"})
@@ -213,13 +212,13 @@ def test_workers_are_told_which_paths_have_parts_of_the_cache(root):
     assert "auto, epoch, s3fifo, lru, lrfu" in fails(INVALID_ARGUMENT, root.call, CONF, "SetPathConfiguration",
                                                      path="/parted", properties={policy: "fifo"})
     datasets = root.call("FileSystemMasterWorkerService", "GetPinnedFileIds").datasets
-    told = {one.path: one for one in datasets}
+    by_path = {one.path: one for one in datasets}
     for path in ("/parted", "/parted/a"):
         root.call(CONF, "RemovePathConfiguration", path=path)
     assert sorted((one.path, one.part_path, one.part_percent, one.policy_path, one.policy) for one in datasets) == [
         ("/", "", 0, "", ""), ("/parted", "/parted", 25, "/parted", "lru"),
         ("/parted/a", "/parted", 25, "/parted/a", "epoch")]
-    assert told["/parted"].ufs_path == told["/"].ufs_path + "/parted"
+    assert by_path["/parted"].ufs_path == by_path["/"].ufs_path + "/parted"
 
 
 @pytest.mark.parametrize("key, value", [
@@ -234,19 +233,19 @@ def test_workers_are_told_which_paths_have_parts_of_the_cache(root):
     ("no.such.key", "1"),
     ("aws.secretKey", "x"),
 ])
-def test_a_path_default_that_would_stop_clients_is_refused(root, key, value):
+def test_an_invalid_path_default_is_refused(root, key, value):
     fails(INVALID_ARGUMENT, root.call, CONF, "SetPathConfiguration", path="/a",
           properties={key: value})
     assert not configuration(root)[0].pathConfigs
 
 
-def test_configuration_changes_only_where_that_is_permitted(node, root):
+def test_configuration_updates_are_refused_unless_enabled(node, root):
     assert "alluxio.conf.dynamic.update.enabled" in fails(
         INVALID_ARGUMENT, root.call, CONF, "UpdateConfiguration",
         properties={"alluxio.master.worker.timeout": "1min"})
 
 
-def test_a_change_while_running_survives_a_restart(make_node):
+def test_a_dynamic_configuration_update_survives_a_restart(make_node):
     node = make_node({"alluxio.conf.dynamic.update.enabled": "true"})
     node.format_master()
     node.start_master()
@@ -259,14 +258,15 @@ def test_a_change_while_running_survives_a_restart(make_node):
     assert dict(status) == {key: True, "alluxio.master.rpc.port": status[
         "alluxio.master.rpc.port"], "no.such.key": False,
         "alluxio.master.persistence.max.interval": False}
-    assert f"{key}=7min\n" in next(node.directory.glob("**/updates.properties")).read_text()  # for a start at once
+    # Saved at once, for an immediate restart.
+    assert f"{key}=7min\n" in next(node.directory.glob("**/updates.properties")).read_text()
     assert configuration(channel)[1][key].value == "7min"
     assert channel.call(CONF, "GetConfigHash").clusterConfigHash != before
     channel.close()
     node.master.kill()
     node.start_master()
     channel = Channel(node.master_address, os.environ.get("USER", "root"))
-    wait_until(lambda: configuration(channel)[1][key].value == "7min", "the change is back")
+    wait_until(lambda: configuration(channel)[1][key].value == "7min", "the update is restored")
     channel.close()
 
 
@@ -276,7 +276,7 @@ def metric(instance, name, value, kind=common_pb2.COUNTER, **tags):
     return common_pb2.Metric(instance=instance, name=name, value=value, metricType=kind, tags=tags)
 
 
-def test_what_clients_and_workers_report_is_added_up(node, root):
+def test_client_and_worker_metrics_are_aggregated(node, root):
     def heartbeat(source, *metrics):
         root.call("MetricsMasterClientService", "MetricsHeartbeat",
                   options={"clientMetrics": [{"source": source, "metrics": metrics}]})
@@ -326,10 +326,10 @@ def test_what_clients_and_workers_report_is_added_up(node, root):
     values = metrics()
     assert values["Cluster.BytesReadLocal"].doubleValue == 0
     assert "Master.clearMetrics" in values and "Master.ClearMetrics" not in values
-    assert values["Cluster.ActiveRpcReadCount"].doubleValue == 3  # what is going on goes on
+    assert values["Cluster.ActiveRpcReadCount"].doubleValue == 3  # active calls are not cleared
 
 
-def test_the_web_port_tells_what_the_cluster_has(node, root):
+def test_the_web_port_reports_the_cluster_state(node, root):
     FakeWorker(root).register()
     for name in ("<script>alert(1)<&\"'>", "a\nb", "\udcff"):
         (node.ufs / name).write_text("odd")
@@ -350,7 +350,7 @@ def test_the_web_port_tells_what_the_cluster_has(node, root):
     assert info["configuration"]["alluxio.master.rpc.port"] == str(node.rpc_port)
     assert info["metrics"]["Master.TotalPaths"] == 1
     wait_until(lambda: json.loads(get("/api/v1/master/info"))["ufsCapacity"]["total"] > 0,
-               "the root UFS was asked for its space")
+               "the root UFS reports its capacity")
     assert "Master_TotalPaths 1" in get("/metrics/prometheus/")
 
     def api(name):
@@ -367,7 +367,7 @@ def test_the_web_port_tells_what_the_cluster_has(node, root):
     assert {one["left"]: one["middle"] for one in api("webui_config")["configuration"]}["s3a.secretKey"] == "******"
     assert "never-shown" not in get("/api/v1/master/info") + get("/api/v1/master/webui_mounttable")
     assert "event=" in api("webui_logs?path=master.log&offset=100000&end=1")["fileData"]
-    # Names are text, and lead back to their files whatever they are made of.
+    # Names are plain text, and urlPath resolves to the file whatever bytes its name has.
     listed = api("webui_browse?path=/&limit=10")
     names = {each["name"]: each["urlPath"] for each in listed["fileInfos"]}
     assert listed["ntotalFile"] == 4 and set(names) == {"private", "<script>alert(1)<&\"'>", "a\nb", "\ufffd"}
@@ -375,7 +375,7 @@ def test_the_web_port_tells_what_the_cluster_has(node, root):
         assert api(f"webui_browse?path={path}")["currentDirectory"]["urlPath"] == path
     assert [each["name"] for each in api("webui_browse?offset=1&limit=1&end=1")["fileInfos"]] == ["\ufffd"]
     assert len(api("webui_browse?after=a%0Ab")["fileInfos"]) == 2
-    # The port is open to all: it shows what any user may see.
+    # The port is unauthenticated, so it shows only what any user may see.
     refused = api("webui_browse?path=/private")
     assert "Permission denied" in refused["accessControlException"] and refused["fileInfos"] == []
     assert "does not exist" in api("webui_browse?path=/absent")["fileDoesNotExistException"]
@@ -387,11 +387,11 @@ def test_the_web_port_tells_what_the_cluster_has(node, root):
 
 # --- The quorum ---
 
-def test_a_lone_master_says_that_it_leads_and_cannot_be_left(root):
+def test_a_single_master_leads_and_refuses_transfer_and_removal(root):
     assert root.call("JournalMasterClientService", "GetNodeState").node_state == 1
     fails(INVALID_ARGUMENT, root.call, "JournalMasterClientService", "TransferLeadership")
     fails(INVALID_ARGUMENT, root.call, "JournalMasterClientService", "RemoveQuorumServer")
-    # The new leader is asked, which knows nothing of the transfer: no message is success.
+    # Clients ask the new leader, which does not know the transfer. An empty message means success.
     message = root.call("JournalMasterClientService", "GetTransferLeaderMessage",
                         transferId="1").transMsg.msg
     assert message == ""
@@ -408,14 +408,14 @@ def test_a_checkpoint_is_made_on_demand(node, root):
     again.close()
 
 
-# --- By the clock ---
+# --- Periodic tasks ---
 
 def set_ttl(channel, path, ttl_ms, action):
     channel.fs("SetAttribute", path=path, options={
         "commonOptions": fs_pb2.FileSystemMasterCommonPOptions(ttl=ttl_ms, ttlAction=action)})
 
 
-def test_a_ttl_deletes_here_and_in_the_ufs(node, root):
+def test_a_ttl_deletes_from_the_namespace_and_the_ufs(node, root):
     put(node, "/d/e/f")
     put(node, "/keep")
     root.list("/", recursive=True)
@@ -426,7 +426,7 @@ def test_a_ttl_deletes_here_and_in_the_ufs(node, root):
     assert exists(root, "/keep") and (node.ufs / "keep").exists()
 
 
-def test_a_ttl_spares_what_nobody_has_seen_in_the_ufs(node, root):
+def test_a_ttl_spares_unloaded_ufs_files(node, root):
     put(node, "/d/f")
     root.list("/d")
     put(node, "/d/unseen")
@@ -436,7 +436,7 @@ def test_a_ttl_spares_what_nobody_has_seen_in_the_ufs(node, root):
     assert exists(root, "/d")
 
 
-def test_a_ttl_spares_what_is_mounted_below(node, root, tmp_path):
+def test_a_ttl_spares_a_directory_with_a_nested_mount(node, root, tmp_path):
     other = tmp_path / "other"
     other.mkdir()
     (other / "f").write_text("x")
@@ -446,11 +446,11 @@ def test_a_ttl_spares_what_is_mounted_below(node, root, tmp_path):
     root.list("/", recursive=True)
     set_ttl(root, "/d", 1, common_pb2.DELETE)
     set_ttl(root, "/later", 1, common_pb2.DELETE)
-    wait_until(lambda: not exists(root, "/later"), "a later check has passed")
+    wait_until(lambda: not exists(root, "/later"), "a later check has run")
     assert (other / "f").exists() and (node.ufs / "d/f").exists()
 
 
-def test_a_ttl_deletes_here_alone_when_told_so(node, root):
+def test_a_ttl_with_delete_alluxio_keeps_the_ufs_file(node, root):
     put(node, "/f")
     assert root.status("/f").persisted
     set_ttl(root, "/f", 1, common_pb2.DELETE_ALLUXIO)
@@ -458,24 +458,24 @@ def test_a_ttl_deletes_here_alone_when_told_so(node, root):
     assert (node.ufs / "f").exists()
 
 
-def test_a_ttl_frees_once_and_only_what_the_ufs_has(node, root):
+def test_a_ttl_frees_once_and_only_persisted_files(node, root):
     put(node, "/f")
     (block,) = root.status("/f").blockIds
     worker = FakeWorker(root).register([block])
     root.fs("SetAttribute", path="/f", options={"pinned": True})
     set_ttl(root, "/f", 1, common_pb2.FREE)
-    wait_until(lambda: root.status("/f").ttl == -1, "the TTL was used")
+    wait_until(lambda: root.status("/f").ttl == -1, "the TTL has fired")
     assert list(worker.heartbeat().data) == [block]
     create(root, "/unpersisted", 0, writeType=MUST_CACHE)
     set_ttl(root, "/unpersisted", 1, common_pb2.FREE)
     put(node, "/g")
     root.status("/g")
     set_ttl(root, "/g", 1, common_pb2.FREE)
-    wait_until(lambda: root.status("/g").ttl == -1, "a later check has passed")
+    wait_until(lambda: root.status("/g").ttl == -1, "a later check has run")
     assert root.status("/unpersisted").ttl == 1
 
 
-def test_files_are_lost_with_their_worker_and_found_with_it(make_node):
+def test_files_are_lost_with_their_worker_and_recover_when_it_returns(make_node):
     node = make_node({**FAST, "alluxio.master.worker.timeout": WORKER_TIMEOUT})
     node.format_master()
     node.start_master()
@@ -499,8 +499,8 @@ def test_files_are_lost_with_their_worker_and_found_with_it(make_node):
     root.close()
 
 
-def test_files_of_a_worker_that_ended_with_the_master_are_lost(make_node):
-    """The master that starts again never knew that worker, so nobody tells it of the loss."""
+def test_files_of_a_worker_that_died_with_the_master_are_lost(make_node):
+    """The restarted master never knew that worker, so it sees no worker time out."""
     node = make_node({**FAST, "alluxio.master.worker.timeout": WORKER_TIMEOUT})
     node.format_master()
     node.start_master()
@@ -526,7 +526,7 @@ def test_files_of_a_worker_that_ended_with_the_master_are_lost(make_node):
     root.close()
 
 
-def test_surplus_copies_go(node, root):
+def test_excess_replicas_are_removed(node, root):
     put(node, "/f")
     (block,) = root.status("/f").blockIds
     workers = [FakeWorker(root, host=f"worker-{number}").register([block])
@@ -539,7 +539,7 @@ def test_surplus_copies_go(node, root):
             if block in worker.heartbeat().data:
                 asked.add(worker.id)
         return len(asked) == 2
-    wait_until(two_are_asked, "two of three copies are to go")
-    time.sleep(0.3)  # three more checks: the last copy must stay
+    wait_until(two_are_asked, "two of three replicas are freed")
+    time.sleep(0.3)  # three more checks: the last replica must stay
     two_are_asked()
     assert len(asked) == 2

@@ -1,5 +1,5 @@
-"""Three real masters: whoever leads may die, stand still, lose its disk or be restarted, and clients
-notice no more than a pause. MASTERS_KILLS (default 3) is how often the leader is killed under load."""
+"""Three real masters. The leader may die, hang, lose its disk or restart, and clients see only a
+pause. MASTERS_KILLS (default 3) is how often the leader is killed under load."""
 
 import json
 import os
@@ -47,39 +47,39 @@ def test_nothing_acknowledged_is_lost_when_leaders_are_killed(masters):
     assert max(pauses) < DEADLINE_S / 4  # scripts/bench/failover.py measures them
 
 
-def test_a_leader_that_stood_still_is_no_leader_any_more(patient_masters):
+def test_a_leader_that_hung_serves_no_stale_reads(patient_masters):
     masters = patient_masters
     old = masters.wait_for_leader()
     stale = Channel(old.master_address)
     stop_process(old.master.process)
     try:
         new = wait_until(lambda: next((m for m in masters.masters if m is not old and
-                                       masters.leads(m)), None), "another leads")
+                                       masters.leads(m)), None), "another master leads")
         Channel(new.master_address).call(
             "FileSystemMasterClientService", "CreateDirectory", path="/new",
             options=file_system_master_pb2.CreateDirectoryPOptions())
     finally:
         old.master.process.send_signal(signal.SIGCONT)
-    for _ in range(20):  # it must not say that /new is missing
+    for _ in range(20):  # the old leader must not report /new as missing
         with pytest.raises(grpc.RpcError) as error:
             stale.call("FileSystemMasterClientService", "GetStatus", path="/new")
         assert error.value.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.CANCELLED,
                                       grpc.StatusCode.UNAUTHENTICATED), error.value
 
 
-def test_a_new_client_does_not_wait_for_a_leader_that_stands_still(masters):
+def test_a_new_client_does_not_wait_for_a_hung_leader(masters):
     old = masters.wait_for_leader()
     stop_process(old.master.process)
     try:
-        # Each gives up after 5 s, and the election may take as long.
+        # Each client gives up after 5 s, and the election may take as long.
         wait_until(lambda: masters.node.alluxio("fs", "ls", "/", check=False).returncode == 0,
                    "a new client is served")
     finally:
         old.master.process.send_signal(signal.SIGCONT)
 
 
-def test_a_leader_that_stood_still_leaves_the_under_file_system_alone(masters):
-    """What it was asked before may have been done, and undone, under another."""
+def test_a_leader_that_hung_does_not_modify_the_ufs(masters):
+    """Its pending requests may have been executed, and undone, under the new leader."""
     for name in ("removed", "renamed"):
         (masters.node.ufs / name).write_bytes(b"x")
         masters.channel().status(f"/{name}")
@@ -91,7 +91,7 @@ def test_a_leader_that_stood_still_leaves_the_under_file_system_alone(masters):
                 stale.call_future("FileSystemMasterClientService", "Rename", path="/renamed",
                                   dstPath="/other")]
         wait_until(lambda: any(masters.leads(master) for master in masters.masters
-                               if master is not old), "another leads")
+                               if master is not old), "another master leads")
     finally:
         old.master.process.send_signal(signal.SIGCONT)
     for call in late:
@@ -101,8 +101,8 @@ def test_a_leader_that_stood_still_leaves_the_under_file_system_alone(masters):
 
 @contextmanager
 def half_done(masters):
-    """Changes that begin here reach the under file system and not the journal: the leader hears no other
-    master, and is killed in the end, before it gives up its place. Another one leads afterwards."""
+    """Yield a channel whose changes reach the UFS but not the journal. The standbys are stopped,
+    and the leader is killed on exit, before it steps down. Another master leads afterwards."""
     leader, standbys = masters.wait_for_leader(), masters.standbys()
     for standby in standbys:
         stop_process(standby.master.process)
@@ -127,10 +127,10 @@ def persist_empty(channel, path):
     channel.fs("ScheduleAsyncPersistence", path=path)
 
 
-def test_what_a_leader_had_half_done_when_it_died_is_made_once(patient_masters):
-    """The client of a change repeats it, and is told what came of it, though somebody else has the namespace
-    compared just before. What was being persisted does not come back when it is removed. A rename is begun only when
-    the others know of it."""
+def test_changes_interrupted_by_the_leaders_death_are_applied_once(patient_masters):
+    """A client that retries a change gets its result, even if another client runs a metadata sync
+    first. A file that was being persisted does not reappear after its removal. A rename starts in
+    the UFS only after it has been replicated."""
     masters, ufs = patient_masters, patient_masters.node.ufs
     worker = masters.node.worker.process
     for folder in ("rm", "rmdir/d", "mv", "replace", "mvdir/d", "mkdir", "create", "late"):
@@ -156,10 +156,10 @@ def test_what_a_leader_had_half_done_when_it_died_is_made_once(patient_masters):
     def tree():
         try:
             return {str(path.relative_to(ufs)) for path in ufs.rglob("*") if path.is_file() or not os.listdir(path)}
-        except FileNotFoundError:  # it is being changed
+        except FileNotFoundError:  # the tree is changing
             return None
 
-    def compared():
+    def synced_paths():
         try:
             return {info.path for info in channel.list("/", recursive=True, commonOptions=ALWAYS)}
         except grpc.RpcError as error:
@@ -171,7 +171,7 @@ def test_what_a_leader_had_half_done_when_it_died_is_made_once(patient_masters):
     done = other | {"mv/g", "mvdir/e/f", "replace/g", "unlisted/e/f", "unlisted/g"}
     channel = masters.channel()
     channel.list("/", recursive=True)
-    for name in ("f", "d/f"):  # nobody lists what lies there
+    for name in ("f", "d/f"):  # this directory is never listed
         (ufs / "unlisted" / name).parent.mkdir(parents=True, exist_ok=True)
         (ufs / "unlisted" / name).write_text(name)
         channel.status(f"/unlisted/{name}")
@@ -183,13 +183,13 @@ def test_what_a_leader_had_half_done_when_it_died_is_made_once(patient_masters):
             calls = [old.call_future(service, name, **fields) for service, name, fields in changes]
             worker.send_signal(signal.SIGCONT)
             wait_until(lambda: tree() == half | {"late/removed", "late/renamed", "late/replaced"},
-                       "the under file system has the other changes")
+                       "the UFS has the other changes")
             stop_process(worker)  # the next leader persists nothing
         assert all(call.exception().code() == grpc.StatusCode.UNAVAILABLE for call in calls)
         channel = masters.channel()
-        # It must take over nothing, or the calls below fail. All of them may have been on their way to a standby in
-        # one entry of the log: then it finds nothing, either.
-        compared()
+        # The sync must not import the half-done changes, or the calls below fail. All of them may
+        # have been in flight to a standby in one log entry; then it finds no difference either.
+        synced_paths()
         for service, name, fields in changes * 2:
             channel.call(service, name, **fields)
         channel.fs("Remove", path="/late/removed")
@@ -197,7 +197,7 @@ def test_what_a_leader_had_half_done_when_it_died_is_made_once(patient_masters):
         channel.fs("CreateFile", path="/late/replaced", options={"blockSizeBytes": 1 << 20, "overwrite": True})
         channel.fs("Remove", path="/late/replaced")
         assert tree() == done | {"late"}
-        assert wait_until(compared, "it is compared") == {
+        assert wait_until(synced_paths, "the metadata sync succeeds") == {
             "/create", "/create/f", "/late", "/late/moved", "/mkdir", "/mkdir/d", "/mv", "/mv/g", "/mvdir",
             "/mvdir/e", "/mvdir/e/f", "/replace", "/replace/g", "/rm", "/rmdir",
             "/unlisted", "/unlisted/e", "/unlisted/e/f", "/unlisted/g"}
@@ -205,7 +205,7 @@ def test_what_a_leader_had_half_done_when_it_died_is_made_once(patient_masters):
         worker.send_signal(signal.SIGCONT)
 
 
-def test_standbys_send_clients_away_and_know_every_block(patient_masters):
+def test_standbys_redirect_clients_and_know_every_block(patient_masters):
     masters = patient_masters
     leader = masters.wait_for_leader()
     (masters.node.ufs / "f").write_bytes(b"x" * 100000)
@@ -234,44 +234,44 @@ def test_standbys_send_clients_away_and_know_every_block(patient_masters):
             assert error.value.code() == grpc.StatusCode.UNAVAILABLE
             return leader.master_address in error.value.details()
 
-        wait_until(names_the_leader, "the standby says who leads")
-        wait_until(lambda: master_metric(standby, "UniqueBlocks") == 2, "it knows the blocks")
+        wait_until(names_the_leader, "the standby names the leader")
+        wait_until(lambda: master_metric(standby, "UniqueBlocks") == 2, "the standby knows the blocks")
     (masters.node.ufs / "f").unlink()  # only the cache has it
     leader.master.kill()
     masters.wait_for_leader()
     assert masters.node.alluxio("fs", "cat", "/f").stdout == "x" * 100000
 
 
-def test_masters_say_once_whom_they_miss_and_whom_they_follow(masters):
+def test_masters_log_unreachable_peers_and_the_leader_once(masters):
     def address(master):
         return f"{master.host.address}:{master.properties['alluxio.master.embedded.journal.port']}"
 
-    def wait_said(line):
+    def wait_logged(line):
         wait_until(lambda: any(f"event={line}\n" in each.master.text() for each in masters.masters), line)
 
     leader = masters.wait_for_leader()
-    wait_said(f"follows leader={address(leader)}")
+    wait_logged(f"follows leader={address(leader)}")
     gone = masters.standbys()[0]
     gone.master.kill()
-    wait_said(f"master_silent address={address(gone)}")
+    wait_logged(f"master_silent address={address(gone)}")
     wait_until(lambda: f"Master {address(gone)} is unreachable." in str(
-        web_json(masters.wait_for_leader().web_port, "master/webui_overview")["problems"]), "the web page says so")
+        web_json(masters.wait_for_leader().web_port, "master/webui_overview")["problems"]), "the web page shows it")
     gone.start_master()
-    wait_said(f"master_reachable address={address(gone)}")
+    wait_logged(f"master_reachable address={address(gone)}")
     leader = masters.wait_for_leader()
     leader.master.kill()
-    wait_said(f"master_silent address={address(leader)}")
-    wait_said(f"follows leader={address(masters.wait_for_leader())}")
+    wait_logged(f"master_silent address={address(leader)}")
+    wait_logged(f"follows leader={address(masters.wait_for_leader())}")
     for each in masters.masters:
         for about in masters.masters:
-            told = re.findall(f"event=master_(silent|heard) address={address(about)}\n", each.master.text())
-            assert told == (["silent", "heard"] * len(told))[:len(told)]
+            events = re.findall(f"event=master_(silent|reachable) address={address(about)}\n", each.master.text())
+            assert events == (["silent", "reachable"] * len(events))[:len(events)]
 
 
-def test_the_metric_names_the_leader_by_the_addresses_of_the_journals(make_node):
+def test_the_leader_index_metric_uses_the_journal_addresses(make_node):
     hosts = [Host(f"127.0.0.{i}") for i in (1, 2, 3, 1)]
     masters = Masters(make_node, hosts=hosts)
-    for each in masters.masters:  # one port for all, as nothing else says where clients reach them
+    for each in masters.masters:  # same port on all hosts, since no RPC addresses are configured
         each.rpc_port = masters.rpc_ports[0]
         each.properties["alluxio.master.rpc.port"] = each.rpc_port
         del each.properties["alluxio.master.rpc.addresses"]
@@ -286,21 +286,21 @@ def test_the_metric_names_the_leader_by_the_addresses_of_the_journals(make_node)
                 page = answer.read().decode()
             return f"\nCluster_LeaderIndex {index}\n" in page and (
                 "\nCluster_Workers " in page) == (each is masters.masters[index])
-        wait_until(names_it, f"{url} names it, and tells of the cluster only if it leads")
+        wait_until(names_it, f"{url} names the leader, and has cluster metrics only on the leader")
 
 
-def test_an_emptied_master_catches_up_while_the_others_serve(masters):
+def test_a_reformatted_master_catches_up_while_the_others_serve(masters):
     emptied = masters.standbys()[0]
     with Writers(masters, 4) as writers:
         time.sleep(0.5)
         emptied.master.kill()
         emptied.format_master()
         emptied.start_master()
-        wait_until(lambda: "event=journal_joined" in emptied.master.text(), "it is a member again")
+        wait_until(lambda: "event=journal_joined" in emptied.master.text(), "the master has rejoined")
         time.sleep(0.5)
     writers.check()
     others = [master for master in masters.masters if master is not emptied]
-    others[0].master.kill()  # now its vote and its copy are needed
+    others[0].master.kill()  # now the quorum needs the reformatted master
     writers.check()
 
 
@@ -314,11 +314,12 @@ def forget_votes(log):
 
 
 @pytest.mark.parametrize("damage", [cut, Path.unlink, forget_votes])
-def test_a_master_with_a_damaged_log_joins_anew(masters, damage):
-    """A copy of the log, or what is left of it, would lack what the master acknowledged."""
+def test_a_master_with_a_damaged_log_rejoins_after_a_format(masters, damage):
+    """A backup of the log, or its undamaged part, would lack entries that the master
+    acknowledged."""
     standby = masters.standbys()[0]
     masters.node.alluxio("fs", "mkdir", "/a")
-    wait_until(lambda: "journal_joined" in standby.master.text(), "it has a vote")
+    wait_until(lambda: "journal_joined" in standby.master.text(), "the standby is a voter")
     standby.master.stop()
     damage(max((standby.work / "journal/raft").glob("0*-0*")))
     standby.start_master(wait=False)
@@ -328,10 +329,10 @@ def test_a_master_with_a_damaged_log_joins_anew(masters, damage):
     assert "copy" not in last and "remove" not in last
     standby.format_master()
     standby.start_master()
-    wait_until(lambda: "journal_joined" in standby.master.text(), "it is up to date")
+    wait_until(lambda: "journal_joined" in standby.master.text(), "the standby has caught up")
 
 
-def test_the_quorum_is_told_and_changed(patient_masters):
+def test_quorum_info_leadership_transfer_and_member_removal(patient_masters):
     masters = patient_masters
     leader = masters.wait_for_leader()
     other = masters.standbys()[0]
@@ -343,38 +344,38 @@ def test_the_quorum_is_told_and_changed(patient_masters):
 
     assert len(info()) == 3
     wait_until(lambda: all(each.serverState == journal_master_pb2.AVAILABLE for each in info()),
-               "the leader has heard all")
+               "all masters are available")
     assert [each.serverAddress.rpcPort for each in info() if each.isLeader] == [
         masters.raft_ports[masters.masters.index(leader)]]
     masters.channel().call("JournalMasterClientService", "TransferLeadership",
                            serverAddress=address)
-    wait_until(lambda: masters.leads(other), "the chosen one leads")
+    wait_until(lambda: masters.leads(other), "the chosen master leads")
     leader.master.kill()
     gone = common_pb2.NetAddress(host="127.0.0.1",
                                  rpcPort=masters.raft_ports[masters.masters.index(leader)])
     wait_until(lambda: any(each.serverState == journal_master_pb2.UNAVAILABLE for each in info()),
-               "it is missed")
+               "the killed master is unavailable")
     masters.channel().call("JournalMasterClientService", "RemoveQuorumServer", serverAddress=gone)
     assert len(info()) == 2
 
 
-def test_without_a_leader_commands_say_so(masters):
-    def said():
+def test_commands_report_that_there_is_no_leader(masters):
+    def command_output():
         return masters.node.alluxio("fs", "ls", "/", "-Dalluxio.user.rpc.retry.max.duration=1s",
                                     check=False).stdout
 
     leader = masters.wait_for_leader()
     for master in masters.standbys():
         master.master.stop()
-    wait_until(lambda: not masters.leads(leader), "it steps down")
-    wait_until(lambda: "no master leads at the moment: see 'alluxio raft info'" in said(),
-               "it is said")
+    wait_until(lambda: not masters.leads(leader), "the leader steps down")
+    wait_until(lambda: "no master leads at the moment: see 'alluxio raft info'" in command_output(),
+               "the missing leader is reported")
     leader.master.stop()
-    wait_until(lambda: "refused" in said(), "it is said that nobody listens")
-    assert "raft info" not in said()
+    wait_until(lambda: "refused" in command_output(), "the refused connection is reported")
+    assert "raft info" not in command_output()
 
 
-def test_a_master_that_is_not_in_the_list_says_so(make_node):
+def test_a_master_missing_from_the_journal_addresses_reports_it(make_node):
     node = make_node({"alluxio.master.embedded.journal.addresses": "a:19200,b:19200,c:19200"})
     answer = node.run("alluxio-master", "--format", check=False)
     assert answer.returncode == 1
@@ -383,12 +384,12 @@ def test_a_master_that_is_not_in_the_list_says_so(make_node):
     assert f"127.0.0.1:{node.properties['alluxio.master.embedded.journal.port']}" in answer.stderr
 
 
-def test_new_masters_say_what_their_cluster_waits_for(make_node):
+def test_new_masters_report_what_the_cluster_waits_for(make_node):
     masters = Masters(make_node)
     one, two, three = masters.masters
     addresses = three.properties["alluxio.master.embedded.journal.addresses"].split(",")
 
-    def said():
+    def command_output():
         return masters.node.alluxio("raft", "info", check=False).stdout
 
     three.properties["alluxio.master.embedded.journal.addresses"] = f"{addresses[0]},{addresses[2]}"
@@ -397,10 +398,10 @@ def test_new_masters_say_what_their_cluster_waits_for(make_node):
         master.format_master()
     one.start_master(wait=False)
     two.start_master(wait=False)
-    wait_until(lambda: f"when all its masters are up: start {addresses[2]}" in said(), "one is missed")
+    wait_until(lambda: f"when all its masters are up: start {addresses[2]}" in command_output(), "the missing master is reported")
     three.start_master(wait=False)
-    wait_until(lambda: f"{addresses[2]} was formatted for other masters" in said(), "it differs")
-    wait_until(lambda: "event=new_master_waits" in one.master.text(), "it is in the log")
+    wait_until(lambda: f"{addresses[2]} was formatted for other masters" in command_output(), "the mismatch is reported")
+    wait_until(lambda: "event=new_master_waits" in one.master.text(), "the wait is logged")
     three.master.kill()
     three.properties["alluxio.master.embedded.journal.addresses"] = ",".join(addresses)
     three.write_conf()
@@ -409,8 +410,8 @@ def test_new_masters_say_what_their_cluster_waits_for(make_node):
     masters.wait_for_leader()
 
 
-def test_a_master_that_was_added_later_serves_those_that_do_not_know_it(make_node):
-    """Their configuration lacks it: the masters that it names tell them."""
+def test_clients_and_workers_discover_a_master_added_later(make_node):
+    """Their configuration lacks the new master. They learn of it from the configured ones."""
     masters = Masters(make_node, properties={
         **PATIENT, "alluxio.user.file.writetype.default": "MUST_CACHE"})
     node, *first, added = masters.node, *masters.masters
@@ -432,22 +433,22 @@ def test_a_master_that_was_added_later_serves_those_that_do_not_know_it(make_nod
     added.start_master()
     address = f"127.0.0.1:{masters.raft_ports[2]}"
     assert "has a vote" in node.alluxio("raft", "add", address).stdout
-    wait_until(lambda: node.alluxio("raft", "info", check=False).returncode == 0, "all are well")
-    wait_until(lambda: "event=learned_master" in node.worker.text(), "the worker is told of it")
+    wait_until(lambda: node.alluxio("raft", "info", check=False).returncode == 0, "all masters are healthy")
+    wait_until(lambda: "event=learned_master" in node.worker.text(), "the worker learns of the new master")
     node.alluxio("raft", "transfer", address)
     assert masters.wait_for_leader() is added
     assert node.alluxio("fs", "cat", "/f").stdout == "only in the cache"
-    wait_until(lambda: node.alluxio("raft", "info", check=False).returncode == 0, "it hears all")
+    wait_until(lambda: node.alluxio("raft", "info", check=False).returncode == 0, "the new leader reaches all masters")
     info = json.loads(node.alluxio("raft", "info", "--json").stdout)
     assert info["leader"] == address and info["voters"] == info["votersReachable"] == 3
 
-    # One that knows a single master, as before there were others.
+    # A node configured with a single master, as before the cluster grew.
     node.properties["alluxio.master.rpc.addresses"] = first[0].master_address
     node.write_conf()
     assert node.alluxio("fs", "cat", "/f").stdout == "only in the cache"
     node.worker.stop()
     node.start_worker()
-    wait_until(lambda: node.alluxio("fs", "cat", "/f", check=False).returncode == 0, "it is back")
+    wait_until(lambda: node.alluxio("fs", "cat", "/f", check=False).returncode == 0, "the worker is back")
     assert "Votes   : 3, 3 of them reachable" in node.alluxio("raft", "info").stdout
 
     added.master.kill()
@@ -455,8 +456,8 @@ def test_a_master_that_was_added_later_serves_those_that_do_not_know_it(make_nod
     assert node.alluxio("fs", "cat", "/f").stdout == "only in the cache"
 
 
-def test_clients_keep_to_one_of_two_clusters(make_node):
-    """Two masters that do not hear each other, and clients that hear both."""
+def test_clients_agree_on_one_of_two_clusters(make_node):
+    """Two masters that do not know each other, and clients that reach both."""
     less, more = make_node(), make_node()
     for node in (less, more):
         node.format_master()
@@ -469,5 +470,6 @@ def test_clients_keep_to_one_of_two_clusters(make_node):
         client.alluxio("fs", "mkdir", f"/d{i}")
         addresses.reverse()
     strays = len(less.alluxio("fs", "ls", "/").stdout.splitlines())
-    assert strays <= 3  # a client waits 50 ms for the second answer; who takes any errs 6 times
+    # A client waits 50 ms for the second reply. Accepting either master would give 6 strays.
+    assert strays <= 3
     assert len(more.alluxio("fs", "ls", "/").stdout.splitlines()) == 17 - strays

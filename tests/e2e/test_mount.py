@@ -1,4 +1,4 @@
-"""The namespace as a file system: what a training job does with it."""
+"""The FUSE mount: the operations that a training job uses."""
 
 import errno
 import filecmp
@@ -20,7 +20,7 @@ from mounts import Mount, mounted, needs_fuse
 pytestmark = needs_fuse
 
 PAGE = 1 << 20
-BLOCK = 4 << 20  # small blocks, so that files of several are quick to make
+BLOCK = 4 << 20  # small blocks, so that multi-block files are quick to create
 SIZES = [0, 1, PAGE - 1, PAGE, PAGE + 1, BLOCK - 1, BLOCK, BLOCK + 1, 3 * BLOCK]
 
 
@@ -57,15 +57,15 @@ def diff_trees(left, right):
 
 
 @pytest.mark.parametrize("size", SIZES)
-def test_a_file_of_the_under_file_system_reads_as_it_is(node, mount, size):
+def test_a_ufs_file_is_read_correctly(node, mount, size):
     (node.ufs / "file").write_bytes(content(size))
-    for _ in range(3):  # from the under file system, then from the cache, then by passthrough
+    for _ in range(3):  # from the UFS, then from the cache, then by passthrough
         assert (mount.point / "file").read_bytes() == content(size)
     assert (mount.point / "file").stat().st_size == size
 
 
 @pytest.mark.parametrize("write_type", WRITE_TYPES)
-def test_what_is_written_reads_back_in_every_write_type(node, write_type):
+def test_written_data_reads_back_with_every_write_type(node, write_type):
     with mounted(node, properties=[f"alluxio.user.file.writetype.default={write_type}"]) as mount:
         for size in SIZES:
             (mount.point / f"f{size}").write_bytes(content(size))
@@ -94,7 +94,7 @@ def test_trees_are_equal_both_ways(node, mount, tmp_path):
     assert out.returncode == 0, out.stdout + out.stderr
 
 
-def test_random_reads_of_a_large_file_fetch_what_they_touch(node, mount):
+def test_random_reads_of_a_large_file_fetch_only_the_ranges_read(node, mount):
     with open(node.ufs / "huge", "wb") as file:
         file.truncate(100 << 30)
         for offset in (0, 12345, 50 << 30, (100 << 30) - 5):
@@ -110,7 +110,7 @@ def test_random_reads_of_a_large_file_fetch_what_they_touch(node, mount):
         assert file.read(4096) == bytes(4096)
 
 
-def test_a_file_that_changes_is_never_mixed(node, mount):
+def test_a_read_never_mixes_two_versions(node, mount):
     path = node.ufs / "changing"
     path.write_bytes(content(2 * PAGE, 1))
     assert (mount.point / "changing").read_bytes() == content(2 * PAGE, 1)
@@ -196,7 +196,7 @@ def test_a_path_of_4095_bytes(node, mount):
 
 
 def test_attributes(node):
-    # Owners are shown as they are only with this property; Alluxio's default shows the mounting user.
+    # Only this property shows the real owners. The default, as in Alluxio, shows the mounting user.
     with mounted(node, properties=["alluxio.fuse.user.group.translation.enabled=true"]) as mount:
         check_attributes(mount)
 
@@ -228,7 +228,7 @@ def test_truncate_and_rewrite(node, mount):
     assert path.read_bytes() == b"abcdef"
 
 
-def test_an_unlinked_file_stays_readable_for_who_has_it_open(node, mount):
+def test_an_unlinked_file_stays_readable_while_open(node, mount):
     path = mount.point / "f"
     path.write_bytes(content(2 * PAGE))
     with open(path, "rb") as file:
@@ -238,8 +238,9 @@ def test_an_unlinked_file_stays_readable_for_who_has_it_open(node, mount):
 
 
 @pytest.mark.parametrize("how", ["unlink", "replace", "shell"])
-def test_a_deleted_file_gives_back_its_space(make_node, how):
-    """Of several blocks, only in the cache, read through the mount, which keeps it open a while."""
+def test_deleting_a_file_frees_its_space(make_node, how):
+    """The file has several blocks and is only in the cache. The mount keeps it open for a while
+    after the read."""
     node = make_node({"alluxio.user.block.size.bytes.default": "1MB"}).start()
     with mounted(node, properties=["alluxio.user.file.writetype.default=MUST_CACHE"]) as mount:
         path, other = mount.point / "f", mount.point / "other"
@@ -268,7 +269,7 @@ def test_fio_verifies_what_it_wrote(node, write_type):
         assert out.returncode == 0, out.stdout + out.stderr
 
 
-def test_one_clear_line_when_a_mount_is_not_possible(node, mount, tmp_path):
+def test_a_failed_mount_prints_one_clear_line(node, mount, tmp_path):
     def attempt(*arguments):
         out = node.run("alluxio-fuse", "mount", "-n", *arguments, check=False)
         text = (out.stdout + out.stderr).strip()
@@ -309,8 +310,8 @@ def failed_with(call, *arguments):
     return failed.value.errno
 
 
-def test_nested_mounts_answer_as_file_systems_do(node, mount, tmp_path):
-    """What mv(1) and others do next hangs on the errno: after EXDEV they copy."""
+def test_nested_mounts_return_the_standard_errnos(node, mount, tmp_path):
+    """Tools such as mv(1) depend on the errno: after EXDEV they copy."""
     other, frozen = tmp_path / "other", tmp_path / "frozen"
     for folder in (other, frozen):
         folder.mkdir()
@@ -334,7 +335,7 @@ def test_nested_mounts_answer_as_file_systems_do(node, mount, tmp_path):
     assert failed_with((mount.point / "frozen" / "new").write_bytes, b"x") == errno.EROFS
 
 
-def test_times_set_while_a_file_is_written_reach_the_under_file_system(node):
+def test_times_set_during_a_write_reach_the_ufs(node):
     with mounted(node, properties=["alluxio.user.file.writetype.default=ASYNC_THROUGH"]) as mount:
         for number in range(20):
             with open(mount.point / f"f{number}", "wb") as file:  # as cp -p, tar and rsync -a do
@@ -342,17 +343,17 @@ def test_times_set_while_a_file_is_written_reach_the_under_file_system(node):
                 file.flush()
                 os.utime(file.fileno(), (1e9 + number, 1e9 + number))
 
-        def there():
+        def times_persisted():
             return all((node.ufs / f"f{number}").exists()
                        and (node.ufs / f"f{number}").stat().st_mtime == 1e9 + number
                        for number in range(20))
-        wait_until(there, "files and times are in the under file system")
+        wait_until(times_persisted, "files and times are in the UFS")
         assert all((mount.point / f"f{number}").stat().st_mtime == 1e9 + number
                    for number in range(20))
 
 
-def test_modes_set_while_files_are_persisted_reach_the_under_file_system(node):
-    """A chmod that meets the moment in which its file becomes persisted: some of a thousand do."""
+def test_modes_set_during_a_persist_reach_the_ufs(node):
+    """A few of the thousand chmod calls race with the completion of the persist."""
     with mounted(node, properties=["alluxio.user.file.writetype.default=ASYNC_THROUGH"]) as mount:
         def work(thread):
             rng = random.Random(thread)
@@ -367,13 +368,13 @@ def test_modes_set_while_files_are_persisted_reach_the_under_file_system(node):
         for thread in threads:
             thread.join()
 
-        def stray():
+        def wrong_modes():
             return [path.name for path in mount.point.iterdir()
                     if not (node.ufs / path.name).exists() or (node.ufs / path.name).stat().st_mode & 0o777 != 0o600]
-        wait_until(lambda: not stray(), "all modes are there")
+        wait_until(lambda: not wrong_modes(), "all modes are in the UFS")
 
 
-def test_what_a_file_does_not_grant_is_not_read(node, mount):
+def test_read_permission_is_enforced(node, mount):
     (mount.point / "mine").write_bytes(b"secret")
     (mount.point / "mine").chmod(0o600)
     (mount.point / "ours").write_bytes(b"open")
@@ -383,7 +384,7 @@ def test_what_a_file_does_not_grant_is_not_read(node, mount):
     (mount.point / "closed").chmod(0o700)
     as_alice = "-Dalluxio.security.login.username=alice"
     with mounted(node, point="alice", properties=[as_alice[2:]]) as other:
-        for _ in range(2):  # the second time the mount knows of them
+        for _ in range(2):  # the second pass uses the mount's metadata cache
             sizes = {entry.name: entry.stat().st_size for entry in os.scandir(other.point)}
             assert sizes["mine"] == 6 and sizes["ours"] == 4
             assert failed_with(os.listdir, other.point / "closed") == errno.EACCES
@@ -401,25 +402,25 @@ def test_what_a_file_does_not_grant_is_not_read(node, mount):
                 return not (other.point / "closed" / "f").read_bytes()
             except PermissionError:
                 return True
-        wait_until(closed, "what is known of the file is trusted no more")
+        wait_until(closed, "the file's cached metadata is invalidated")
     assert "Permission denied" in node.alluxio(as_alice, "fs", "cat", "/mine", check=False).stdout
 
 
 def test_the_owner_opens_a_file_without_another_call_to_the_master(node, mount):
-    """Objects of a bucket have the mode 0700: not everybody may read them, and their owner does."""
+    """Objects in a bucket have mode 0700: they are not world-readable, but the owner reads them."""
     names = [f"{i:03d}" for i in range(100)]
     for name in names:
         (node.ufs / name).write_bytes(b"x")
         (node.ufs / name).chmod(0o700)
-    random.Random(4).shuffle(names)  # else they are opened ahead
+    random.Random(4).shuffle(names)  # defeats prefetching
     before = master_metric(node, "GetFileInfoOps")
     for name in names:
         assert (mount.point / name).read_bytes() == b"x"
-    assert master_metric(node, "GetFileInfoOps") - before < 150  # one for each look-up
+    assert master_metric(node, "GetFileInfoOps") - before < 150  # one per lookup
 
 
-def test_files_a_mount_keeps_open_make_room_for_a_load(make_node):
-    """It keeps what it read open for the next time: that must not hold the cache for ever."""
+def test_a_mount_releases_idle_files_when_a_load_needs_space(make_node):
+    """The mount keeps files open for the next reader. They must not occupy the cache forever."""
     node = make_node({"alluxio.worker.tieredstore.level0.dirs.quota": 16 * PAGE,
                       "alluxio.worker.free.space.timeout": "60s"}).start()
     for folder, count in (("old", 15), ("new", 4)):
@@ -432,10 +433,12 @@ def test_files_a_mount_keeps_open_make_room_for_a_load(make_node):
 
         def is_loaded():
             cached = node.alluxio("fs", "ls", "/new").stdout.count("100%")
-            node.alluxio("fs", "load", "/new", timeout=180)  # again, where the mount was too slow for the worker
+            # Load again, in case the mount released its files too late for the worker.
+            node.alluxio("fs", "load", "/new", timeout=180)
             return cached == 4
 
-        wait_until(is_loaded, "all of the load being cached", pause_s=1.2)  # the master hears of evictions
+        # The pause lets the master learn of evictions.
+        wait_until(is_loaded, "all loaded files are cached", pause_s=1.2)
         for number in range(4):
             assert (mount.point / "new" / str(number)).read_bytes() == content(PAGE, number)
 
@@ -443,9 +446,9 @@ def test_files_a_mount_keeps_open_make_room_for_a_load(make_node):
 @pytest.mark.parametrize("write_type, pages, cached, expected", [
     ("ASYNC_THROUGH", 10, True, None), ("MUST_CACHE", 10, True, errno.ENOSPC),
     ("CACHE_THROUGH", 20, False, errno.ENOSPC)])
-def test_a_byte_is_changed_where_the_cache_has_no_room_for_a_second_copy(make_node, write_type, pages, cached,
-                                                                       expected):
-    """What the under file system has makes room for it. What it has not stays, and is not changed."""
+def test_changing_a_byte_without_cache_space_for_a_second_copy(make_node, write_type, pages, cached,
+                                                               expected):
+    """A persisted version is evicted to free space. An unpersisted one stays unchanged."""
     node = make_node({"alluxio.worker.tieredstore.level0.dirs.quota": 16 * PAGE,
                       "alluxio.worker.free.space.timeout": "1s",
                       "alluxio.user.file.writetype.default": write_type}).start()
@@ -470,7 +473,8 @@ def test_a_byte_is_changed_where_the_cache_has_no_room_for_a_second_copy(make_no
 
 @pytest.mark.parametrize("options", [[], ["no_passthrough"]], ids=["passthrough", "no_passthrough"])
 def test_the_cluster_counts_what_a_mount_reads_and_writes(node, options):
-    """Past the worker, which cannot count it; in passthrough a file's length for each open."""
+    """This I/O bypasses the worker, so the mount counts it. With passthrough, each open counts as
+    the file's length."""
     size = 3 * PAGE + 5
 
     def cluster():
@@ -486,21 +490,21 @@ def test_the_cluster_counts_what_a_mount_reads_and_writes(node, options):
         for reads in (1, 2, 3, 4):
             assert (mount.point / "f").read_bytes() == content(size)
             counted("BytesReadLocal", reads * size)
-        counted("CacheHitRate", 0.75)  # of four readings the first one came from the under file system
+        counted("CacheHitRate", 0.75)  # the first of four reads came from the UFS
         wait_until(lambda: re.search(r"^ *[1-9][\d.]* % +[\d.]+ %  [2-9] +auto \(\w+\) +/$",
                                      node.alluxio("fsadmin", "report", "cache").stdout, re.MULTILINE),
                    "the reads of / are counted, and hits among them")
         (mount.point / "new").write_bytes(content(size))
         counted("BytesWrittenLocal", size)
         assert (mount.point / "f").read_bytes() == content(size)
-    counted("BytesReadLocal", 5 * size)  # told before the end
+    counted("BytesReadLocal", 5 * size)  # reported before the mount exits
     assert node.alluxio("fs", "checksum", "/new").stdout.startswith("md5sum")
     counted("BytesReadLocal", 6 * size)
 
 
 @contextmanager
 def container():
-    """It has a copy of every mount there is now."""
+    """Run a process in a mount namespace that holds a copy of every current mount."""
     process = subprocess.Popen(["unshare", "--mount", "--propagation", "private", "sh", "-c", "echo; exec sleep 600"],
                                stdout=subprocess.PIPE)
     try:
@@ -523,8 +527,8 @@ def test_an_unmount_does_not_wait_for_containers(node):
 
 @makes_container
 @pytest.mark.parametrize("told", [False, True])
-def test_a_process_that_ends_late_leaves_the_next_mount_alone(node, told):
-    """After umount(8) a container keeps the old mount, and its process, until one of them ends."""
+def test_a_daemon_that_exits_late_leaves_the_next_mount_alone(node, told):
+    """After umount(8), a container keeps the old mount alive until it or the old daemon exits."""
     (node.ufs / "f").write_bytes(b"x")
     old, new = Mount(node).start(), Mount(node)
     try:
@@ -534,7 +538,7 @@ def test_a_process_that_ends_late_leaves_the_next_mount_alone(node, told):
             assert old.daemon.running()
             if told:
                 assert old.daemon.stop() == 0
-        wait_until(lambda: not old.daemon.running(), "the old process ends")
+        wait_until(lambda: not old.daemon.running(), "the old daemon exits")
         assert (new.point / "f").read_bytes() == b"x"
         assert str(new.point) in node.run("alluxio-fuse", "stat").stdout
     finally:
@@ -542,9 +546,8 @@ def test_a_process_that_ends_late_leaves_the_next_mount_alone(node, told):
         old.close()
 
 
-def test_what_was_renamed_reads_from_where_it_is_now(make_node):
-    """In the under file system, where nothing of it is cached: not at the old place, where another
-    file may lie."""
+def test_a_renamed_file_is_read_from_its_new_ufs_path(make_node):
+    """Nothing is cached, so reads go to the UFS, where the old path may hold another file."""
     node = make_node({"alluxio.user.file.writetype.default": "THROUGH",
                       "alluxio.user.file.readtype.default": "NO_CACHE"}).start()
     with mounted(node, options=["direct_io"]) as mount:
@@ -552,7 +555,7 @@ def test_what_was_renamed_reads_from_where_it_is_now(make_node):
         log.parent.mkdir()
         for i in range(5):
             log.write_bytes(b"%d" % i)
-            assert log.read_bytes() == b"%d" % i  # and it is kept open for the next reader
+            assert log.read_bytes() == b"%d" % i  # the mount keeps it open for the next reader
             log.replace(old)
             log.write_bytes(b"n")
             assert old.read_bytes() == b"%d" % i

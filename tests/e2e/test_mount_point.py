@@ -47,7 +47,7 @@ def test_umount_releases_the_point_of_a_stopped_mount(node):
         mount.daemon.stop()
         assert "no longer immutable" in node.run("alluxio-fuse", "umount", str(mount.point)).stdout
         failed = node.run("alluxio-fuse", "mount", "-n", str(mount.point), "/absent", check=False)
-        assert failed.returncode != 0  # and a mount that fails leaves the point as it was
+        assert failed.returncode != 0  # a failed mount leaves the mount point unchanged
         mount.point.rmdir()
 
 
@@ -59,7 +59,7 @@ def test_nonempty_hides_stray_files_with_a_warning(node):
     assert os.listdir(mount.point) == ["stray"]
 
 
-def test_the_log_says_when_the_point_cannot_be_protected(node):
+def test_a_mount_point_that_cannot_be_protected_is_logged(node):
     mount = Mount(node, protect=True)
     subprocess.run(["mount", "-t", "ramfs", "ramfs", mount.point], check=True)
     try:

@@ -10,7 +10,7 @@ PREFIXES = "alluxd.master.mount.allowed.prefixes"
 
 @pytest.fixture
 def start(make_node, tmp_path):
-    """Starts a master on which all users may write /mnt. tmp_path has teams/a and teams/b."""
+    """Start a master on which all users may write /mnt. tmp_path has teams/a and teams/b."""
     def started(properties):
         for name in ("teams", "teams/a", "teams/b"):
             (tmp_path / name).mkdir(mode=0o755)

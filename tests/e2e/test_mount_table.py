@@ -1,4 +1,4 @@
-"""Stores beside each other in one namespace, whose options are changed and found wrong."""
+"""Several UFS mounts in one namespace: option updates, bad credentials, interrupted uploads."""
 
 import os
 import random
@@ -20,36 +20,36 @@ from test_s3 import keys, options
 pytestmark = needs_ceph
 
 
-def words(chosen):
+def option_args(chosen):
     return [word for option in chosen for word in ("--option", option)]
 
 
-def test_a_mount_gets_other_options_when_they_work(ceph, make_node):
+def test_update_mount_accepts_only_options_that_work(ceph, make_node):
     node = make_node().start()
     good, bucket = options(ceph), ceph.bucket()
     bad = [*good[:-1], "s3a.secretKey=wrong"]
     more = "alluxio.underfs.s3.threads.max"
-    for name in ("a", "b"):  # of which the bucket has nothing yet
-        node.alluxio("fs", "mount", *words([*good, f"{more}=9"]), f"/{name}", f"s3://{bucket}/{name}")
+    for name in ("a", "b"):  # the bucket has nothing under these prefixes yet
+        node.alluxio("fs", "mount", *option_args([*good, f"{more}=9"]), f"/{name}", f"s3://{bucket}/{name}")
         assert node.alluxio("fs", "ls", "-f", f"/{name}").stdout == ""
-    done = node.alluxio("fs", "updateMount", *words(bad), "/a", check=False)
+    done = node.alluxio("fs", "updateMount", *option_args(bad), "/a", check=False)
     assert done.returncode != 0 and "the secret does not match the access key" in done.stdout + done.stderr
     left_out = f"these were not given again: {more}"
     assert left_out in done.stdout + done.stderr
     write = ["fs", "-Dalluxio.user.file.writetype.default=CACHE_THROUGH", "copyFromLocal", "/etc/hostname"]
     node.alluxio(*write, "/a/file")
-    done = node.alluxio("fs", "updateMount", "--readonly", *words(good), "/a")
+    done = node.alluxio("fs", "updateMount", "--readonly", *option_args(good), "/a")
     assert done.stdout == "Updated mount point options at /a\n" and left_out in done.stderr
     assert node.alluxio(*write, "/a/other", check=False).returncode != 0
     node.alluxio(*write, "/b/file")
     assert "/a/file" in node.alluxio("fs", "ls", "-f", "/a").stdout
 
 
-def test_a_key_that_may_only_read_is_told_when_it_is_mounted_and_at_each_write(ceph, make_node):
+def test_a_read_only_key_is_reported_at_mount_and_on_each_write(ceph, make_node):
     node, bucket = make_node().start(), ceph.bucket()
     ceph.s3("PUT", f"{bucket}/folder/file", b"content")
     key_id, secret = ceph.reader()
-    reader = words([options(ceph)[0], f"s3a.accessKeyId={key_id}", f"s3a.secretKey={secret}"])
+    reader = option_args([options(ceph)[0], f"s3a.accessKeyId={key_id}", f"s3a.secretKey={secret}"])
     done = node.alluxio("fs", "mount", "--readonly", *reader, "/told", f"s3://{bucket}")
     assert done.stderr == "" and node.alluxio("fs", "cat", "/told/folder/file").stdout == "content"
     node.alluxio("fs", "unmount", "/told")
@@ -78,12 +78,12 @@ def proxy(ceph):
 
 
 @pytest.mark.parametrize("killed", ["master", "worker"])
-def test_who_dies_between_an_upload_and_its_end_loses_nothing(ceph, make_node, proxy, killed):
+def test_a_crash_before_an_upload_is_completed_loses_nothing(ceph, make_node, proxy, killed):
     node, bucket, size = make_node().start(), ceph.bucket(), 18_000_000
     content = random_bytes(random.Random(3), size)
     (node.directory / "source").write_bytes(content)
     through_proxy = [option.replace(ceph.env["S3_ENDPOINT"], proxy.url) for option in options(ceph)]
-    node.alluxio("fs", "mount", *words(through_proxy), "/s3", f"s3://{bucket}")
+    node.alluxio("fs", "mount", *option_args(through_proxy), "/s3", f"s3://{bucket}")
     proxy.add(r"^PUT .*partNumber=", hold=threading.Event())  # until the master is stopped
 
     def uploads():
@@ -93,11 +93,12 @@ def test_who_dies_between_an_upload_and_its_end_loses_nothing(ceph, make_node, p
         parts = ceph.s3("GET", f"{bucket}/file?uploadId={upload}").decode()
         return sum(int(part) for part in re.findall("<Size>([0-9]+)", parts)) == size
 
-    node.alluxio("fs", "copyFromLocal", str(node.directory / "source"), "/s3/file")  # persisted afterwards
+    # The file is persisted asynchronously.
+    node.alluxio("fs", "copyFromLocal", str(node.directory / "source"), "/s3/file")
     upload, = wait_until(uploads, "the upload begins")
     stop_process(node.master)
     proxy.clear()
-    wait_until(uploaded, "all of it is there, and nobody has completed it")
+    wait_until(uploaded, "all parts are uploaded, but the upload is not completed")
     assert keys(ceph, bucket) == []
     if killed == "master":
         node.master.kill()
@@ -106,17 +107,17 @@ def test_who_dies_between_an_upload_and_its_end_loses_nothing(ceph, make_node, p
         node.worker.kill()
         node.master.process.send_signal(signal.SIGCONT)
         node.start_worker()
-    wait_until(lambda: keys(ceph, bucket) == ["file"], "it is persisted")
+    wait_until(lambda: keys(ceph, bucket) == ["file"], "the file is persisted")
     assert ceph.s3("GET", f"{bucket}/file") == content
     wait_until(lambda: "persistenceState=PERSISTED" in node.alluxio("fs", "stat", "/s3/file").stdout,
-               "the namespace knows")
+               "the master shows the file as persisted")
 
 
-def test_a_file_that_moves_while_it_is_uploaded_gets_there(ceph, make_node):
+def test_a_file_renamed_during_its_upload_gets_the_new_key(ceph, make_node):
     node, bucket = make_node().start(), ceph.bucket()
     content = random_bytes(random.Random(4), 18_000_000)
     (node.directory / "source").write_bytes(content)
-    node.alluxio("fs", "mount", *words(options(ceph)), "/s3", f"s3://{bucket}")
+    node.alluxio("fs", "mount", *option_args(options(ceph)), "/s3", f"s3://{bucket}")
     write_types = ["ASYNC_THROUGH", "THROUGH"]
     for write_type in write_types:
         with ThreadPoolExecutor() as pool:
@@ -131,9 +132,9 @@ def test_a_file_that_moves_while_it_is_uploaded_gets_there(ceph, make_node):
 
 
 @needs_fuse
-def test_what_a_bucket_does_not_keep_stays_in_the_namespace(ceph, make_node):
+def test_the_namespace_keeps_what_a_bucket_cannot_store(ceph, make_node):
     node, bucket = make_node().start(), ceph.bucket()
-    node.alluxio("fs", "mount", *words(options(ceph)), "/s3", f"s3://{bucket}")
+    node.alluxio("fs", "mount", *option_args(options(ceph)), "/s3", f"s3://{bucket}")
     with mounted(node) as mount:
         folder = mount.point / "s3/folder"
         folder.mkdir()
@@ -145,14 +146,14 @@ def test_what_a_bucket_does_not_keep_stays_in_the_namespace(ceph, make_node):
         (folder / "link").symlink_to("file")
         (folder / "new").write_text("new")
         (folder / "new").rename(folder / "replaced")  # as editors save
-        wait_until(lambda: ceph.s3("GET", f"{bucket}/folder/replaced") == b"new", "the new content is there")
-        ceph.s3("PUT", f"{bucket}/folder/file", b"FILE")  # by somebody else
+        wait_until(lambda: ceph.s3("GET", f"{bucket}/folder/replaced") == b"new", "the new version is in the bucket")
+        ceph.s3("PUT", f"{bucket}/folder/file", b"FILE")  # out-of-band change
         node.alluxio("fs", "ls", "-R", "-f", "/s3")
         assert sorted(os.listdir(folder)) == ["file", "link", "replaced"]
         assert (folder / "link").read_text() == "FILE" and (folder / "replaced").read_text() == "new"
         assert [stat.S_IMODE(path.stat().st_mode) for path in (folder, folder / "file")] == [0o750, 0o640]
         assert keys(ceph, bucket) == ["folder/", "folder/file", "folder/replaced"]
-        # Somebody puts an object in the place of a directory that holds something which only we have.
+        # An out-of-band object takes the name of a directory that holds unpersisted entries.
         node.alluxio("fs", "-Dalluxio.user.file.writetype.default=MUST_CACHE", "copyFromLocal", "/etc/hostname",
                      "/s3/folder/own")
         ceph.s3("PUT", f"{bucket}/folder", b"content")

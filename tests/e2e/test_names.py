@@ -1,5 +1,5 @@
-"""Files that lose their name or get another while somebody writes to them, here or on another client,
-and programs that handle signals meanwhile."""
+"""Files that this or another client unlinks or renames while they are being written, and programs
+that handle signals during file system calls."""
 
 import errno
 import os
@@ -18,7 +18,7 @@ from wire import Channel
 pytestmark = needs_fuse
 
 OLD, NEW = b"old" * 1000, b"new!" * 500
-BELIEVED_S = 1.2  # so long a mount trusts what it was told of a name
+NAME_CACHE_S = 1.2  # how long a mount caches a name
 
 
 @pytest.fixture
@@ -33,7 +33,7 @@ def mount(node, request):
         yield mount
 
 
-def take_name(how, path):
+def unlink_or_replace(how, path):
     if how == "removed":
         path.unlink()
     else:
@@ -44,7 +44,7 @@ def take_name(how, path):
 @pytest.mark.parametrize("content", [OLD, b""], ids=["full", "empty"])
 @pytest.mark.parametrize("first", ["write", "truncate", "read"])
 @pytest.mark.parametrize("how", ["removed", "replaced"])
-def test_who_writes_to_a_file_without_a_name_leaves_the_name_alone(mount, how, first, content):
+def test_writing_to_an_unlinked_file_does_not_affect_its_old_name(mount, how, first, content):
     directory = mount.point / "d"
     directory.mkdir()
     path = directory / "f"
@@ -52,7 +52,7 @@ def test_who_writes_to_a_file_without_a_name_leaves_the_name_alone(mount, how, f
     with open(path, "r+b", buffering=0) as file:
         if first == "read":
             assert file.read(10) == content[:10]
-        take_name(how, path)
+        unlink_or_replace(how, path)
         if first == "truncate":
             file.truncate(0)
         file.seek(0)
@@ -66,7 +66,7 @@ def test_who_writes_to_a_file_without_a_name_leaves_the_name_alone(mount, how, f
     directory.rmdir()
 
 
-def test_who_reads_a_file_without_a_name_sees_its_length(mount):
+def test_a_reader_of_an_unlinked_file_sees_its_length(mount):
     path = mount.point / "f"
     with open(path, "wb") as writer, open(path, "rb") as reader:
         writer.write(OLD)
@@ -84,36 +84,36 @@ def test_who_reads_a_file_without_a_name_sees_its_length(mount):
         assert reader.read() == NEW
 
 
-def test_a_name_that_another_client_removed_can_be_made_again(node, mount):
-    """While this mount still believes in it, and while somebody here still writes to the old file."""
+def test_a_name_removed_by_another_client_can_be_recreated(node, mount):
+    """Even while this mount still caches the name, and a local writer has the old file open."""
     path = mount.point / "f"
-    for believed in (True, False):
+    for cached in (True, False):
         path.write_bytes(OLD)
         assert path.stat().st_size == len(OLD)
         with open(path, "r+b", buffering=0) as writer:
             writer.write(b"+")
             node.alluxio("fs", "rm", "/f")
-            if not believed:
-                time.sleep(BELIEVED_S)
+            if not cached:
+                time.sleep(NAME_CACHE_S)
             fd = os.open(path, os.O_CREAT | os.O_WRONLY, 0o644)
             os.write(fd, NEW)
             os.close(fd)
-            if not believed:
+            if not cached:
                 assert path.read_bytes() == NEW
-            with pytest.raises(OSError) as error:  # what he has written is nowhere
+            with pytest.raises(OSError) as error:  # the old writer's data is lost
                 writer.close()
             assert error.value.errno in (errno.ESTALE, errno.ENOENT)
-        if not believed:
+        if not cached:
             assert path.read_bytes() == NEW
     node.alluxio("fs", "rm", "/f")
-    time.sleep(BELIEVED_S)
+    time.sleep(NAME_CACHE_S)
     with pytest.raises(FileNotFoundError):
         path.read_bytes()
 
 
 @pytest.mark.sanitized
-def test_emptying_meets_removals_and_renames(mount):
-    """Whoever comes first, no name stays behind that cannot be opened, and no content gets lost."""
+def test_truncating_opens_race_with_unlink_and_rename(mount):
+    """In any order, every remaining name can be opened and no data is lost."""
     rounds, problems, stale = often(150), [], []
     path = mount.point / "f"
 
@@ -142,15 +142,15 @@ def test_emptying_meets_removals_and_renames(mount):
             assert path.read_bytes() in (NEW, b"")
     thread.join()
     assert not problems
-    assert len(stale) < 15  # the kernel looks again once: both times it may come too late
+    assert len(stale) < 15  # the kernel retries the lookup only once, and may lose the race twice
     assert set(os.listdir(mount.point)) <= {"f", "g"}
     for name in os.listdir(mount.point):
         (mount.point / name).read_bytes()
 
 
 @pytest.mark.parametrize("how", ["O_TRUNC", "truncate", "ftruncate"])
-def test_who_reads_while_a_file_is_cut_gets_no_zeros(mount, how):
-    """The kernel fills a short answer up with zeros until it has heard of the new length."""
+def test_a_read_during_truncation_returns_no_zeros(mount, how):
+    """The kernel pads a short read with zeros until it learns the new length."""
     path, done, wrong = mount.point / "f", threading.Event(), []
     path.write_bytes(OLD)
 
@@ -183,7 +183,7 @@ def test_who_reads_while_a_file_is_cut_gets_no_zeros(mount, how):
 
 
 @pytest.mark.parametrize("then", ["removed", "renamed"])
-def test_who_writes_to_a_removed_file_needs_no_directory(mount, then):
+def test_writing_to_an_unlinked_file_needs_no_directory(mount, then):
     directory = mount.point / "d"
     directory.mkdir()
     (directory / "f").write_bytes(OLD)
@@ -199,7 +199,7 @@ def test_who_writes_to_a_removed_file_needs_no_directory(mount, then):
     assert [name for name in os.listdir(mount.point) if name.startswith(".")] == []
 
 
-def test_a_directory_takes_along_what_only_the_store_knows(node, mount):
+def test_renaming_a_directory_moves_its_unloaded_children(node, mount):
     (node.ufs / "ahead").mkdir()
     for name in ("from", "to"):
         (node.ufs / "ahead" / name).mkdir()
@@ -212,7 +212,7 @@ def test_a_directory_takes_along_what_only_the_store_knows(node, mount):
 
 @pytest.mark.parametrize("names, log_now, late_now", [
     (("/d/log", "/d/log.1"), "d/log.1", "d/late"), (("/d", "/e"), "e/log", "e/late")], ids=["file", "directory"])
-def test_what_is_written_follows_a_file_that_another_client_renamed(node, mount, names, log_now, late_now):
+def test_writes_follow_a_file_that_another_client_renamed(node, mount, names, log_now, late_now):
     (mount.point / "d").mkdir()
     for name in ("log", "late"):
         (mount.point / "d" / name).write_bytes(OLD)
@@ -220,18 +220,18 @@ def test_what_is_written_follows_a_file_that_another_client_renamed(node, mount,
         log.write(b"+")
         log.flush()
         node.alluxio("fs", "mv", *names)
-        node.alluxio("fs", "touch", "/d/log")  # as whoever turns logs over does
+        node.alluxio("fs", "touch", "/d/log")  # as log rotation does
         os.fsync(log.fileno())
         log.write(b"+")
         late.write(b"+")
-    time.sleep(BELIEVED_S)
+    time.sleep(NAME_CACHE_S)
     assert {str(path.relative_to(mount.point)): path.read_bytes()
             for path in mount.point.rglob("*") if path.is_file()} == {
                 "d/log": b"", log_now: OLD + b"++", late_now: OLD + b"+"}
 
 
-def test_what_a_shell_writes_while_somebody_reads_is_kept(mount):
-    """The kernel cannot have the file to itself then, and each of the shell's commands closes it."""
+def test_shell_writes_are_kept_while_a_reader_has_the_file_open(mount):
+    """The reader rules out passthrough, and each shell command closes the file."""
     path = mount.point / "log"
     path.write_bytes(b"")
     with open(path, "rb"):
@@ -241,7 +241,7 @@ def test_what_a_shell_writes_while_somebody_reads_is_kept(mount):
 
 
 @pytest.mark.parametrize("how", ["removed", "replaced"])
-def test_close_tells_who_writes_to_what_another_client_removed(node, mount, how):
+def test_close_fails_with_estale_after_another_client_removed_the_file(node, mount, how):
     path = mount.point / "f"
     path.write_bytes(OLD)
     with mounted(node, point="other") as other:
@@ -261,7 +261,7 @@ def test_close_tells_who_writes_to_what_another_client_removed(node, mount, how)
             assert (other.point / "f").read_bytes() == NEW
 
 
-def test_what_a_thread_opened_that_has_ended_is_complete_when_another_closes_it(node, mount):
+def test_close_completes_a_file_opened_by_a_thread_that_exited(node, mount):
     with ThreadPoolExecutor() as threads:
         fd = threads.submit(os.open, mount.point / "f", os.O_CREAT | os.O_WRONLY).result()
     os.write(fd, NEW)
@@ -271,45 +271,45 @@ def test_what_a_thread_opened_that_has_ended_is_complete_when_another_closes_it(
     master.close()
 
 
-def test_a_change_has_succeeded_whatever_others_do_before_its_answer(node):
-    """Which is late, since a mount that knows the directories stands still."""
-    for name in ("d", "e"):  # not by a mount, which would have them lent
+def test_a_change_succeeds_despite_other_changes_before_its_reply(node):
+    """The reply is delayed because a mount that caches the directories hangs."""
+    for name in ("d", "e"):  # not through a mount, which would get a delegation for them
         node.alluxio("fs", "mkdir", f"/{name}")
-    with mounted(node, point="writer") as writer, mounted(node, point="still") as still:
+    with mounted(node, point="writer") as writer, mounted(node, point="still") as hung:
         (writer.point / "old").write_bytes(OLD)
-        assert list(still.point.rglob("*")) and (still.point / "old").stat().st_size == len(OLD)
+        assert list(hung.point.rglob("*")) and (hung.point / "old").stat().st_size == len(OLD)
         master = Channel(node.master_address)
-        stop_process(still.daemon)
+        stop_process(hung.daemon)
         try:
             with ThreadPoolExecutor() as threads:
                 calls = [threads.submit(call, writer.point / name, mode) for call, name, mode in (
                     (os.mkdir, "d/new", 0o700), (os.open, "e/new", os.O_CREAT | os.O_WRONLY),
                     (os.chmod, "old", 0o600))]
                 wait_until(lambda: master.list("/d") and master.list("/e") and
-                           master.status("/old").mode == 0o600, "all is done")
+                           master.status("/old").mode == 0o600, "all changes are applied")
                 others = [master.call_future("FileSystemMasterClientService", "Remove", path="/d/new"),
                           master.call_future("FileSystemMasterClientService", "Remove", path="/e/new"),
                           master.call_future("FileSystemMasterClientService", "Rename", path="/old",
                                              dstPath="/moved")]
         finally:
-            os.kill(still.daemon.pid, signal.SIGCONT)
+            os.kill(hung.daemon.pid, signal.SIGCONT)
         assert [call.exception() for call in [*others, *calls]] == [None] * 6
         os.write(calls[1].result(), NEW)
         with pytest.raises(OSError):
             os.close(calls[1].result())
-        for mount in (writer, still):
+        for mount in (writer, hung):
             assert sorted(path.name for path in mount.point.rglob("*")) == ["d", "e", "moved"]
             assert (mount.point / "moved").stat().st_mode & 0o777 == 0o600
         master.close()
 
 
-def test_who_failed_to_write_a_file_reads_what_another_client_wrote(node, mount):
-    """Of the same length, and nothing of his own pages."""
+def test_after_a_failed_write_the_mount_reads_the_other_clients_version(node, mount):
+    """Both versions have the same length. No page of the failed write may be returned."""
     path = mount.point / "f"
     with mounted(node, point="other") as other:
         file = os.open(path, os.O_CREAT | os.O_WRONLY)
         os.write(file, b"a" * 5000)
-        wait_until((other.point / "f").exists, "the master has heard of the file")
+        wait_until((other.point / "f").exists, "the master knows the file")
         (other.point / "f").unlink()
         (other.point / "f").write_bytes(b"b" * 5000)
         with pytest.raises(OSError):
@@ -317,8 +317,8 @@ def test_who_failed_to_write_a_file_reads_what_another_client_wrote(node, mount)
         assert path.read_bytes() == b"b" * 5000
 
 
-def test_what_is_appended_goes_behind_what_another_client_appended(node, mount):
-    """Also while the kernel still believes in the length before."""
+def test_an_append_follows_another_clients_append(node, mount):
+    """Even while the kernel still caches the old length."""
     with mounted(node, point="other") as other:
         (mount.point / "f").write_bytes(b"first ")
         for number in range(3):
@@ -329,12 +329,12 @@ def test_what_is_appended_goes_behind_what_another_client_appended(node, mount):
         assert (mount.point / "f").read_bytes() == b"first 001122"
 
 
-def test_what_is_appended_while_the_file_is_renamed_is_at_its_end(mount):
+def test_appends_during_renames_go_to_the_end_of_the_file(mount):
     names = [mount.point / "log", mount.point / "log.1"]
     names[0].write_bytes(b"")
     lines, ended = 300, threading.Event()
 
-    def look():
+    def stat_names():
         while not ended.is_set():
             for name in names:
                 try:
@@ -347,7 +347,7 @@ def test_what_is_appended_while_the_file_is_renamed_is_at_its_end(mount):
             names[0].rename(names[1])
             names[1].rename(names[0])
 
-    threads = [threading.Thread(target=look), threading.Thread(target=rename)]
+    threads = [threading.Thread(target=stat_names), threading.Thread(target=rename)]
     with open(names[0], "ab", buffering=0) as log:
         for thread in threads:
             thread.start()
@@ -361,7 +361,7 @@ def test_what_is_appended_while_the_file_is_renamed_is_at_its_end(mount):
 
 HANDLES_SIGNALS = """
 import ctypes, hashlib, os, signal, sys
-libc = ctypes.CDLL(None, use_errno=True)  # no function of Python's, which try again by themselves
+libc = ctypes.CDLL(None, use_errno=True)  # Python's own wrappers would retry on EINTR
 signal.signal(signal.SIGALRM, lambda *_: None)
 signal.siginterrupt(signal.SIGALRM, True)
 signal.setitimer(signal.ITIMER_REAL, 0.0005, 0.0005)
@@ -379,13 +379,13 @@ for number in range(200):
 """
 
 
-def test_signals_that_a_program_handles_disturb_no_call(mount):
+def test_handled_signals_do_not_make_calls_fail(mount):
     subprocess.run(["/usr/bin/python3", "-c", HANDLES_SIGNALS, mount.point], check=True, timeout=240)
 
 
 @pytest.mark.parametrize("call", ["close(fd)", 'rename(b"f", b"g")'])
-def test_a_call_that_is_interrupted_keeps_what_was_written(node, mount, call):
-    """The worker stands still, so that the call lasts until the signal counts."""
+def test_an_interrupted_call_keeps_the_written_data(node, mount, call):
+    """The worker is stopped, so that the call blocks until the signal takes effect."""
     caller = subprocess.Popen(["/usr/bin/python3", "-c", f"""
 import ctypes, os, signal
 libc = ctypes.CDLL(None, use_errno=True)
@@ -395,7 +395,7 @@ fd = os.open("f", os.O_CREAT | os.O_WRONLY, 0o644)
 assert os.write(fd, b"kept") == 4
 print("written", flush=True)
 input()
-signal.setitimer(signal.ITIMER_REAL, 1, 1)  # again, should the first come before the call
+signal.setitimer(signal.ITIMER_REAL, 1, 1)  # repeats, in case the first precedes the call
 result = "succeeded" if libc.{call} == 0 else os.strerror(ctypes.get_errno())
 signal.setitimer(signal.ITIMER_REAL, 0)
 print(result, flush=True)

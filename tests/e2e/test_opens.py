@@ -1,4 +1,4 @@
-"""One file, opened by several at a time: in the ways that programs do, none of them refused."""
+"""Concurrent opens of one file, in the combinations that programs use. None is refused."""
 
 import ctypes
 import hashlib
@@ -23,7 +23,7 @@ OLD, NEW = b"old" * 100000, b"new!" * 50000
 
 @pytest.fixture
 def node(make_node):
-    # Who waits for another opener, who is the same test, fails after this time.
+    # An open that waits for another opener in the same test fails after this time.
     return make_node({"alluxio.user.rpc.retry.max.duration": "30s"}).start()
 
 
@@ -39,7 +39,7 @@ def use(fd, flags):
         assert os.write(fd, b"+") == 1
 
 
-def test_nobody_is_refused_for_who_has_the_file_open(node, options):
+def test_no_open_fails_because_the_file_is_already_open(node, options):
     with mounted(node, options=options) as mount:
         for where, root in (("ufs", node.ufs), ("mount", mount.point)):
             pairs = list(itertools.product(WAYS, repeat=2))
@@ -56,8 +56,8 @@ def test_nobody_is_refused_for_who_has_the_file_open(node, options):
                     os.close(fd)
 
 
-def test_a_reader_keeps_what_it_opened_and_others_get_the_new_file(node, options):
-    """By another client, and by this one."""
+def test_a_reader_keeps_its_version_while_new_opens_get_the_new_one(node, options):
+    """The file is overwritten through this mount, and through another one."""
     with mounted(node, options=options) as mount, mounted(node, point="other") as other:
         for number, writer in enumerate((mount, other)):
             path = mount.point / f"f{number}"
@@ -77,7 +77,7 @@ def test_a_reader_keeps_what_it_opened_and_others_get_the_new_file(node, options
             assert (other.point / path.name).read_bytes() == b"NEW" + NEW[3:]
 
 
-def test_who_read_while_it_was_written_keeps_nobody_from_newer_content(node, options):
+def test_a_reader_that_opened_during_a_write_does_not_hide_newer_versions(node, options):
     with mounted(node, options=options) as mount, mounted(node, point="other") as other:
         path = mount.point / "f"
         with open(path, "wb") as writer:
@@ -93,7 +93,7 @@ def test_who_read_while_it_was_written_keeps_nobody_from_newer_content(node, opt
         assert path.read_bytes() == NEW
 
 
-def test_a_reader_does_not_wait_for_who_only_might_write(node, options):
+def test_a_reader_does_not_wait_for_an_idle_writable_descriptor(node, options):
     with mounted(node, options=options) as mount:
         path = mount.point / "database"
         path.write_bytes(OLD)
@@ -115,14 +115,15 @@ def test_an_open_file_that_another_client_removes_stays_readable(node, options):
             assert reader.read(3) == b"old"
             (other.point / "f").unlink()
             assert os.fstat(reader.fileno()).st_size == len(OLD)
-            with open(f"/proc/self/fd/{reader.fileno()}", "rb") as again:  # as by a name looked up just before
+            # Like an open by a name that was looked up just before the unlink.
+            with open(f"/proc/self/fd/{reader.fileno()}", "rb") as again:
                 assert again.read() == OLD
             assert reader.read() == OLD[3:]
         assert not path.exists()
 
 
-def test_a_file_that_only_the_store_has_stays_readable_too(node, options):
-    """Whoever removes or replaces it, as long as it is open or mapped."""
+def test_an_uncached_file_stays_readable_after_removal(node, options):
+    """It stays readable while open or mapped, whichever client removes or replaces it."""
     content = os.urandom(5 << 20)
     ends = {
         "unlink": lambda root, name: (root / name).unlink(),
@@ -144,7 +145,7 @@ def test_a_file_that_only_the_store_has_stays_readable_too(node, options):
                 assert memory[:] == content, name
 
 
-def test_where_the_cache_is_far_a_mount_keeps_what_it_removes_itself(node):
+def test_an_open_file_stays_readable_on_the_remote_mount_that_removes_it(node):
     content = os.urandom(5 << 20)
     with mounted(node, properties=["alluxio.user.short.circuit.enabled=false"]) as mount:
         for name in ("removed", "replaced"):
@@ -167,7 +168,7 @@ LIBC.munmap.argtypes = [ctypes.c_void_p, ctypes.c_size_t]
 
 
 def map_shared(fd, size):
-    """As C programs do, whose mapping outlives the descriptor; Python's mmap keeps one of its own."""
+    """Map as C does, so that the mapping outlives the descriptor. Python's mmap keeps a dup."""
     address = LIBC.mmap(None, size, mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_SHARED, fd, 0)
     assert address != ctypes.c_void_p(-1).value, os.strerror(ctypes.get_errno())
     return address, (ctypes.c_char * size).from_address(address)
@@ -175,7 +176,7 @@ def map_shared(fd, size):
 
 @pytest.mark.parametrize("how", [os.O_RDWR | os.O_CREAT, os.O_RDWR, os.O_RDWR | os.O_TRUNC],
                          ids=["created", "existing", "emptied"])
-def test_what_is_written_through_a_mapping_is_kept(node, options, how):
+def test_writes_through_a_mapping_are_kept(node, options, how):
     size = 3 << 20
     with mounted(node, options=options, properties=["alluxio.user.file.writetype.default=MUST_CACHE"]) as mount:
         path = mount.point / "mapped"
@@ -186,18 +187,18 @@ def test_what_is_written_through_a_mapping_is_kept(node, options, how):
         address, memory = map_shared(fd, size)
         memory[0] = b"a"
         os.close(fd)
-        time.sleep(0.2)  # it is complete now, for all that a close can tell
+        time.sleep(0.2)  # as far as close() can tell, the file is complete now
         memory[1] = b"b"
         memory[size - 1] = b"c"
         LIBC.munmap(address, size)
         want = b"ab" + bytes(size - 3) + b"c"
-        wait_until(lambda: path.read_bytes() == want, "what the mapping held is in the file")
-        time.sleep(1)  # the worker looks at a cache file that changed
+        wait_until(lambda: path.read_bytes() == want, "the file has the mapping's writes")
+        time.sleep(1)  # the worker checks the modified cache file
         assert path.read_bytes() == want
     assert node.alluxio("fs", "checksum", "/mapped").stdout == f"md5sum: {hashlib.md5(want).hexdigest()}\n\n"
 
 
-def test_a_mapping_of_a_file_that_was_created_for_writing_alone_is_kept(node, options):
+def test_mapped_writes_to_a_file_created_write_only_are_kept(node, options):
     size = 2 << 20
     with mounted(node, options=options) as mount:
         path = mount.point / "mapped"
@@ -214,11 +215,11 @@ def test_a_mapping_of_a_file_that_was_created_for_writing_alone_is_kept(node, op
         node.alluxio("fs", "mv", "/moving", "/moved")
         LIBC.munmap(address, size)
         want = bytes(size - 1) + b"x"
-        wait_until(lambda: (mount.point / "moved").read_bytes() == want, "what the mapping held is there")
+        wait_until(lambda: (mount.point / "moved").read_bytes() == want, "the file has the mapping's writes")
         assert os.listdir(mount.point) == ["moved"]
 
 
-def test_a_mapping_that_ended_before_the_last_close_is_kept(node, options):
+def test_writes_of_a_mapping_unmapped_before_the_last_close_are_kept(node, options):
     with mounted(node, options=options) as mount:
         path = mount.point / "mapped"
         creator = os.open(path, os.O_WRONLY | os.O_CREAT, 0o644)
@@ -229,13 +230,13 @@ def test_a_mapping_that_ended_before_the_last_close_is_kept(node, options):
         os.close(os.dup(creator))
         os.pwrite(creator, b"x", 1)
         os.close(creator)
-        memory[0] = b"b"  # no time tells of this: the page is written to already
+        memory[0] = b"b"  # updates no timestamp: the page is already dirty
         LIBC.munmap(address, 4096)
         os.close(fd)
         assert path.read_bytes() == b"bx" + bytes(4094)
 
 
-def test_the_end_of_a_mapping_that_wrote_nothing_refuses_no_writer(node, options):
+def test_unmapping_a_clean_mapping_does_not_fail_a_writer(node, options):
     with mounted(node, options=options) as mount:
         path = mount.point / "mapped"
         creator = os.open(path, os.O_WRONLY | os.O_CREAT, 0o644)
@@ -247,12 +248,12 @@ def test_the_end_of_a_mapping_that_wrote_nothing_refuses_no_writer(node, options
         with open(path, "r+b", buffering=0) as out:
             out.write(b"a")
             LIBC.munmap(address, 4096)
-            time.sleep(0.5)  # the mount looks for the end of mappings
+            time.sleep(0.5)  # the mount polls for unmapped files
         assert path.read_bytes() == b"a" + bytes(4095)
 
 
-def store_elsewhere(path, size, ready, over):
-    """Through a mapping, in the second half of the page."""
+def write_through_mapping(path, size, ready, over):
+    """Keep writing to the second half of the page through a mapping."""
     with open(path, "r+b") as file, mmap.mmap(file.fileno(), size) as memory:
         ready.set()
         while not over.is_set():
@@ -266,7 +267,7 @@ def test_no_write_is_lost_beside_a_mapping_of_the_same_page(node, options, times
         path.write_bytes(bytes(4096))
         ready, over = multiprocessing.Event(), multiprocessing.Event()
         fd = os.open(path, BOTH)
-        child = multiprocessing.Process(target=store_elsewhere, args=(path, 4096, ready, over))
+        child = multiprocessing.Process(target=write_through_mapping, args=(path, 4096, ready, over))
         child.start()
         assert ready.wait(60)
         lost = 0
@@ -283,7 +284,7 @@ def test_no_write_is_lost_beside_a_mapping_of_the_same_page(node, options, times
         assert path.read_bytes()[:8] == (often(times) - 1).to_bytes(8, "little")
 
 
-def write_and_look(path, number, end, wrong):
+def write_and_verify(path, number, end, wrong):
     fd = os.open(path, BOTH)
     for i in itertools.takewhile(lambda _: time.monotonic() < end, itertools.count(1)):
         data = i.to_bytes(8, "little")
@@ -300,7 +301,7 @@ def test_several_processes_read_what_they_wrote_into_one_page(node):
     with mounted(node, options=["no_passthrough"]) as mount:
         (mount.point / "f").write_bytes(bytes(4096))
         wrong = multiprocessing.Value("i")
-        processes = [multiprocessing.Process(target=write_and_look, args=(
+        processes = [multiprocessing.Process(target=write_and_verify, args=(
             mount.point / "f", number, time.monotonic() + 2, wrong)) for number in range(3)]
         for process in processes:
             process.start()
@@ -309,7 +310,7 @@ def test_several_processes_read_what_they_wrote_into_one_page(node):
         assert wrong.value == 0
 
 
-def write_when(path, number, begin, opened):
+def write_on_event(path, number, begin, opened):
     fd = os.open(path, WRITE)
     opened.set()
     begin.wait()
@@ -318,15 +319,15 @@ def write_when(path, number, begin, opened):
 
 
 @pytest.mark.parametrize("first", [0, 1])
-def test_what_one_of_two_processes_has_written_is_there_when_it_has_closed(node, options, first):
-    """Whichever of them closes first. Each time another mount looks for the first time."""
+def test_each_of_two_writers_publishes_its_data_on_close(node, options, first):
+    """Either process may close first. The other mount has not seen the file before it reads."""
     with mounted(node, options=options) as mount, mounted(node, point="other") as other:
         for name, closed in (("one", 1), ("both", 2)):
             path, writers = mount.point / name, []
             path.write_bytes(b"..")
             for number in range(2):
                 begin, opened = multiprocessing.Event(), multiprocessing.Event()
-                process = multiprocessing.Process(target=write_when,
+                process = multiprocessing.Process(target=write_on_event,
                                                   args=(path, number, begin, opened))
                 process.start()
                 opened.wait()
@@ -345,7 +346,7 @@ def test_what_one_of_two_processes_has_written_is_there_when_it_has_closed(node,
 
 
 @pytest.mark.parametrize("write_type", ["CACHE_THROUGH", "ASYNC_THROUGH"])
-def test_who_writes_to_a_file_that_another_client_replaced_leaves_nothing(node, write_type):
+def test_a_write_to_a_file_replaced_by_another_client_leaves_nothing_behind(node, write_type):
     properties = [f"alluxio.user.file.writetype.default={write_type}"]
     with mounted(node, properties=properties) as mount, mounted(node, point="other") as other:
         (mount.point / "f").write_bytes(OLD)
@@ -357,11 +358,12 @@ def test_who_writes_to_a_file_that_another_client_replaced_leaves_nothing(node, 
             os.close(fd)
         assert os.listdir(other.point) == ["f"]
         wait_until(lambda: os.listdir(node.ufs) == ["f"] and
-                   (node.ufs / "f").read_bytes() == NEW, "the store has the new file alone")
+                   (node.ufs / "f").read_bytes() == NEW, "the UFS has only the new file")
 
 
-def test_who_reads_an_older_content_does_not_bring_it_back(node, options):
-    """He may share the kernel's pages with the writer, whose mapping then writes them back."""
+def test_a_reader_of_an_old_version_does_not_restore_it(node, options):
+    """The reader may share the page cache with the writer, whose mapping writes those pages
+    back."""
     with mounted(node, options=options) as mount:
         path = mount.point / "f"
         path.write_bytes(OLD)
@@ -394,7 +396,7 @@ def rewrite(path):
 
 
 @pytest.mark.parametrize("change", [append, empty, cut, rewrite])
-def test_a_file_that_is_written_to_keeps_what_was_set_on_it(node, change):
+def test_writing_to_a_file_keeps_its_attributes(node, change):
     with mounted(node) as mount:
         path = mount.point / "f"
         path.write_bytes(b"content")
@@ -419,7 +421,7 @@ def test_a_mode_that_is_set_while_a_file_is_written_stays(node):
             file.flush()
             os.fchmod(file.fileno(), 0o600)
         assert path.stat().st_mode & 0o777 == 0o600
-        # A descriptor that was handed on writes after the first close: the file is made anew.
+        # A write after a duplicate of the descriptor was closed recreates the file.
         fd = os.open(mount.point / "g", os.O_WRONLY | os.O_CREAT, 0o600)
         other = os.dup(fd)
         os.write(fd, b"secret")
@@ -430,7 +432,7 @@ def test_a_mode_that_is_set_while_a_file_is_written_stays(node):
         assert (mount.point / "g").read_bytes() == b"secretsecret"
 
 
-def test_what_may_not_be_written_is_not_opened(node):
+def test_opening_for_write_requires_write_permission(node):
     with mounted(node) as mount, mounted(node, point="alice",
                                          properties=["alluxio.security.login.username=alice"]) as alice:
         mount.point.chmod(0o777)

@@ -1,4 +1,4 @@
-"""What another user of a worker's host gets to see of its cache."""
+"""What other users on a worker's host can access in its cache."""
 
 import grp
 import os
@@ -46,31 +46,31 @@ def cat(node, name, groups=()):
     return as_nobody(binaries() / "alluxio", "-C", node.conf, "fs", "cat", name, groups=groups)
 
 
-def lease_socket(node):
+def handle_socket(node):
     return node.work / "run" / f"worker-{node.worker_port}.lease"
 
 
-def test_others_read_what_they_may_and_only_through_the_workers_rpc(start_node):
+def test_other_users_read_only_permitted_files_and_only_by_rpc(start_node):
     node = start_node()
-    leases = worker_metric(node, "LeasesOpened")
-    assert leases > 0  # root's
+    handles = worker_metric(node, "LeasesOpened")
+    assert handles > 0  # root's cache handles
     found = as_nobody("find", node.ram, "-type", "f")
     assert found.stdout == "" and "Permission denied" in found.stderr
     done = as_nobody("python3", "-c", "import socket, sys\n"
                      "socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET).connect(sys.argv[1])",
-                     lease_socket(node))
+                     handle_socket(node))
     assert "PermissionError" in done.stderr, done
     done = cat(node, "/open")
     assert (done.returncode, done.stdout, done.stderr) == (0, DATA.decode(), "")
     done = cat(node, "/closed")
     assert done.returncode != 0 and "Permission denied: user=nobody" in done.stdout
     assert DATA.decode() not in done.stdout
-    assert worker_metric(node, "LeasesOpened") == leases
+    assert worker_metric(node, "LeasesOpened") == handles
 
 
 @pytest.fixture
 def connect(request):
-    """What a program that knows the protocol gets, whatever our own clients ask for."""
+    """Open raw channels to the master and the worker, which bypass the checks in our clients."""
     def channels(node, user):
         pair = [Channel(node.master_address, user),
                 Channel(f"{node.host.address}:{node.worker_port}", user)]
@@ -84,8 +84,8 @@ def block_of(master, path):
     return master.status(path).blockIds[0]
 
 
-def ask(worker, method, *messages):
-    """The answers to a stream that stays open until the first one has come."""
+def first_reply(worker, method, *messages):
+    """Send the messages, keep the stream open until the first reply arrives, and return that."""
     done = threading.Event()
 
     def requests():
@@ -100,12 +100,12 @@ def ask(worker, method, *messages):
 
 
 def read_block(worker, block, **ufs):
-    return ask(worker, "ReadBlock", block_worker_pb2.ReadRequest(
+    return first_reply(worker, "ReadBlock", block_worker_pb2.ReadRequest(
         block_id=block, offset=0, length=len(DATA), open_ufs_block_options=ufs)).chunk.data
 
 
 def open_block(worker, block):
-    path = ask(worker, "OpenLocalBlock",
+    path = first_reply(worker, "OpenLocalBlock",
                block_worker_pb2.OpenLocalBlockRequest(block_id=block)).path
     assert path
     return path
@@ -120,7 +120,7 @@ def write_block(worker, block, data):
 
 
 def create_block(worker, block, data):
-    """By path."""
+    """Write a block by short circuit, through the path that the worker returns."""
     path = queue.Queue()
 
     def requests():
@@ -139,7 +139,7 @@ def fails(code, call, *arguments):
     return caught.value.details()
 
 
-def test_the_worker_asks_whether_a_user_may_read(start_node, connect):
+def test_the_worker_checks_read_permission(start_node, connect):
     node = start_node()
     master, worker = connect(node, "nobody")
     for read in (read_block, open_block):
@@ -152,11 +152,12 @@ def test_the_worker_asks_whether_a_user_may_read(start_node, connect):
     block = block_of(master, "/closed")
     assert read_block(worker, block) == DATA
     node.master.kill()
-    assert read_block(worker, block) == DATA  # a yes counts for some seconds
+    assert read_block(worker, block) == DATA  # a granted permission is cached for a few seconds
 
 
 def read_by_path(worker, block):
-    """As Java's client does, as another user. None: it is to be streamed."""
+    """Read by short circuit as another user, like the Java client. Return None if the block must be
+    streamed."""
     done = threading.Event()
 
     def requests():
@@ -177,7 +178,7 @@ def test_later_blocks_have_paths_too_and_are_checked_after_a_crash(start_node, c
     node = start_node(**{"alluxio.user.block.size.bytes.default": "4KB"})
     master, worker = connect(node, "nobody")
     blocks = master.status("/open").blockIds
-    assert wait_until(lambda: read_by_path(worker, blocks[1]), "it has a path") == DATA[4096:8192]
+    assert wait_until(lambda: read_by_path(worker, blocks[1]), "the block has a path") == DATA[4096:8192]
     fails(grpc.StatusCode.PERMISSION_DENIED, open_block, worker, master.status("/closed").blockIds[1])
     wait_until(lambda: worker_metric(node, "IndexRecordsPending") == 0, "the index is written")
     node.worker.kill()
@@ -185,21 +186,21 @@ def test_later_blocks_have_paths_too_and_are_checked_after_a_crash(start_node, c
     node.start_worker()
     assert not list(node.ram.glob("alluxioworker/.tmp_blocks/block.*"))
     worker = connect(node, "nobody")[1]
-    assert wait_until(lambda: read_by_path(worker, blocks[2]), "it has a path") == DATA[8192:]
-    assert read_by_path(worker, blocks[1]) in (None, DATA[4096:8192])  # unless it was fetched anew
+    assert wait_until(lambda: read_by_path(worker, blocks[2]), "the block has a path") == DATA[8192:]
+    assert read_by_path(worker, blocks[1]) in (None, DATA[4096:8192])  # unless it was fetched again
 
 
-def test_a_block_that_cannot_be_promoted_is_read_where_it_is(start_node, connect, tmp_path):
+def test_a_block_that_cannot_be_promoted_is_read_in_place(start_node, connect, tmp_path):
     tier = "alluxio.worker.tieredstore"
     node = start_node(**{f"{tier}.levels": "2", f"{tier}.level0.dirs.quota": "8KB", f"{tier}.level1.alias": "HDD",
                          f"{tier}.level1.dirs.path": tmp_path, f"{tier}.level1.dirs.quota": "1MB"})
     master, worker = connect(node, "nobody")
     request = block_worker_pb2.OpenLocalBlockRequest(block_id=block_of(master, "/open"), promote=True)
-    assert ask(worker, "OpenLocalBlock", request).path.startswith(str(tmp_path))
+    assert first_reply(worker, "OpenLocalBlock", request).path.startswith(str(tmp_path))
 
 
 @pytest.mark.parametrize("no_cache", [True, False])
-def test_a_file_is_read_from_its_own_path_in_the_ufs_alone(start_node, connect, no_cache):
+def test_a_block_is_read_only_from_its_own_files_ufs_path(start_node, connect, no_cache):
     node = start_node()
     (node.ufs / "uncached").write_bytes(DATA)
     master, worker = connect(node, "nobody")
@@ -210,7 +211,7 @@ def test_a_file_is_read_from_its_own_path_in_the_ufs_alone(start_node, connect, 
     assert read_block(worker, info.blockIds[0], ufs_path=info.ufsPath, **options) == DATA
 
 
-def test_the_directories_above_count_too(start_node, connect):
+def test_the_worker_checks_permissions_of_ancestors(start_node, connect):
     node = start_node()
     (node.ufs / "d").mkdir(mode=0o700)
     (node.ufs / "d" / "f").write_bytes(DATA)
@@ -220,7 +221,7 @@ def test_the_directories_above_count_too(start_node, connect):
 
 
 @pytest.mark.parametrize("write", [write_block, create_block])
-def test_nobody_writes_into_a_complete_file(start_node, connect, write):
+def test_blocks_of_a_completed_file_cannot_be_written(start_node, connect, write):
     node = start_node()
     (node.ufs / "uncached").write_bytes(DATA)
     os.chmod(node.ufs / "uncached", 0o666)
@@ -233,13 +234,13 @@ def test_nobody_writes_into_a_complete_file(start_node, connect, write):
 
 
 @pytest.mark.parametrize("write", [write_block, create_block])
-def test_a_new_file_is_written_by_its_maker(start_node, connect, write):
+def test_only_the_creator_can_write_a_new_file(start_node, connect, write):
     node = start_node()
     node.alluxio("fs", "mkdir", "/d")
     node.alluxio("fs", "chmod", "777", "/d")
     master, worker = connect(node, "nobody")
     master.fs("CreateFile", path="/d/f", options={
-        "mode": {"ownerBits": 5, "groupBits": 5, "otherBits": 5}})  # 0444, as git's objects
+        "mode": {"ownerBits": 5, "groupBits": 5, "otherBits": 5}})  # 0444, like git objects
     block = master.fs("GetNewBlockIdForFile", path="/d/f").id
     fails(grpc.StatusCode.PERMISSION_DENIED, write, connect(node, "daemon")[1], block, b"PLANTED")
     write(worker, block, DATA)
@@ -248,7 +249,7 @@ def test_a_new_file_is_written_by_its_maker(start_node, connect, write):
     assert cat(node, "/d/f").stdout == DATA.decode()
 
 
-def test_without_permissions_nobody_is_asked(start_node, connect):
+def test_the_worker_needs_no_master_when_permissions_are_disabled(start_node, connect):
     node = start_node(**{"alluxio.security.authorization.permission.enabled": "false"})
     master, worker = connect(node, "nobody")
     block = block_of(master, "/closed")
@@ -256,28 +257,28 @@ def test_without_permissions_nobody_is_asked(start_node, connect):
     assert read_block(worker, block) == DATA
 
 
-def test_the_site_may_forbid_paths(start_node, connect):
+def test_the_site_configuration_can_disable_short_circuit(start_node, connect):
     node = start_node(**{"alluxio.user.short.circuit.enabled": "false"})
     master, worker = connect(node, "nobody")
     given = master.call("MetaMasterConfigurationService", "GetConfiguration", rawValue=True)
     assert ("alluxio.user.short.circuit.enabled", "false") in [
         (each.name, each.value) for each in given.clusterConfigs]
     block = block_of(master, "/open")
-    fails(grpc.StatusCode.NOT_FOUND, open_block, worker, block)  # Java's client streams it then
+    fails(grpc.StatusCode.NOT_FOUND, open_block, worker, block)  # the Java client then streams it
     assert read_block(worker, block) == DATA
 
 
-def test_members_of_the_named_group_get_leases(start_node):
+def test_members_of_the_socket_group_get_cache_handles(start_node):
     node = start_node(**{"alluxd.worker.lease.socket.group": "games"})
-    group = os.stat(lease_socket(node)).st_gid
-    leases = worker_metric(node, "LeasesOpened")
+    group = os.stat(handle_socket(node)).st_gid
+    handles = worker_metric(node, "LeasesOpened")
     assert cat(node, "/open").stdout == DATA.decode()
-    assert worker_metric(node, "LeasesOpened") == leases
+    assert worker_metric(node, "LeasesOpened") == handles
     assert cat(node, "/open", groups=[group]).stdout == DATA.decode()
-    assert worker_metric(node, "LeasesOpened") == leases + 1
+    assert worker_metric(node, "LeasesOpened") == handles + 1
 
 
-def test_root_gets_leases_of_a_worker_that_has_a_user_of_its_own(start_node):
+def test_root_gets_cache_handles_from_an_unprivileged_worker(start_node):
     node = start_node(**{"alluxio.security.authorization.permission.supergroup":
                          grp.getgrgid(NOBODY).gr_name})
     node.worker.stop()
@@ -285,7 +286,7 @@ def test_root_gets_leases_of_a_worker_that_has_a_user_of_its_own(start_node):
     node.host = Host(node.host.address)
     node.host.enter = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
     worker = node.start_worker("-Dalluxd.worker.lease.socket.group=games", wait=False)
-    wait_until(lambda: not worker.running(), "the worker gives up")
+    wait_until(lambda: not worker.running(), "the worker exits")
     assert "group=games: the worker's own user must be a member" in worker.text()
     node.start_worker()
     node.host = LOOPBACK
@@ -293,7 +294,7 @@ def test_root_gets_leases_of_a_worker_that_has_a_user_of_its_own(start_node):
     assert worker_metric(node, "LeasesOpened") == 1
 
 
-def test_the_open_folder_of_an_older_worker_is_closed(start_node):
+def test_the_worker_restricts_a_world_accessible_data_folder(start_node):
     node = start_node()
     node.worker.stop()
     data = node.ram / "alluxioworker"
@@ -308,29 +309,29 @@ def test_the_open_folder_of_an_older_worker_is_closed(start_node):
 
 
 @needs_fuse
-def test_a_mount_that_may_not_take_leases_says_so_once_and_reads(start_node):
+def test_a_mount_denied_cache_handles_logs_once_and_still_works(start_node):
     node = start_node()
-    os.chown(lease_socket(node), NOBODY, NOBODY)
-    leases = worker_metric(node, "LeasesOpened")
+    os.chown(handle_socket(node), NOBODY, NOBODY)
+    handles = worker_metric(node, "LeasesOpened")
     node.host = Host(node.host.address)
     node.host.enter = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"]  # root otherwise
     with mounted(node) as mount:
         begin = time.monotonic()
-        while time.monotonic() < begin + 2.5:  # it is tried again after a second
+        while time.monotonic() < begin + 2.5:  # the mount retries after a second
             assert (mount.point / "open").read_bytes() == DATA
         (mount.point / "new").write_bytes(DATA)
         assert (mount.point / "new").read_bytes() == DATA
         assert mount.daemon.text().count("event=cache_handles_denied") == 1
-    assert worker_metric(node, "LeasesOpened") == leases
+    assert worker_metric(node, "LeasesOpened") == handles
 
 
 @needs_fuse
-def test_a_mount_of_another_user_makes_files_without_leases(start_node):
+def test_a_mount_of_another_user_creates_files_without_cache_handles(start_node):
     node = start_node(**{"alluxio.user.short.circuit.enabled": "false"})
     node.alluxio("fs", "mkdir", "/d")
     node.alluxio("fs", "chown", "nobody", "/d")
     with mounted(node, properties=["alluxio.security.login.username=nobody"]) as mount:
-        for number in range(20):  # in a directory that is lent to the mount
+        for number in range(20):  # the directory is delegated to the mount
             path = mount.point / "d" / str(number)
             with open(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o400), "wb") as file:
                 file.write(DATA)
@@ -339,7 +340,7 @@ def test_a_mount_of_another_user_makes_files_without_leases(start_node):
             (mount.point / "closed").read_bytes()
 
 
-# As README.md says for several users on one mount.
+# The settings that README.md gives for a mount shared by several users.
 USERS = {"options": ["allow_other", "default_permissions"],
          "properties": ["alluxio.fuse.user.group.translation.enabled=true",
                         "alluxio.fuse.auth.policy.class=alluxio.fuse.auth.SystemUserGroupAuthPolicy"]}
@@ -361,8 +362,8 @@ def owner(path):
 
 @needs_fuse
 @pytest.mark.parametrize("write_type", ["CACHE_THROUGH", "ASYNC_THROUGH"])
-def test_a_file_belongs_to_its_maker_whoever_has_a_name(make_node, write_type):
-    """Most containers have users of whom neither the master's host nor the mount's knows."""
+def test_a_file_belongs_to_its_creator_even_without_a_user_name(make_node, write_type):
+    """Most containers have users that neither the master's host nor the mount's host knows."""
     node = make_node({"alluxio.user.file.writetype.default": write_type}).start()
     os.chmod(node.directory, 0o755)
     with mounted(node, **USERS) as mount:
@@ -370,7 +371,7 @@ def test_a_file_belongs_to_its_maker_whoever_has_a_name(make_node, write_type):
         shared.mkdir()
         shared.chmod(0o777)
         for user, group in ((NAMELESS, NAMELESS), (NOBODY, 1), (NOBODY, NAMELESS)):
-            for number in range(4):  # the last ones by a client to whom the directory is lent
+            for number in range(4):  # the last files are created under a directory delegation
                 file = shared / f"f{user}-{group}-{number}"
                 run_as(user, group, "sh", "-c", f"umask 077; echo mine >{file}; cat {file}")
                 assert owner(file) == (user, group)
@@ -391,7 +392,7 @@ def test_a_file_belongs_to_its_maker_whoever_has_a_name(make_node, write_type):
 
 
 @needs_fuse
-def test_set_id_and_sticky_bits_are_kept_and_obeyed(make_node):
+def test_set_id_and_sticky_bits_are_kept_and_enforced(make_node):
     node = make_node({"alluxio.user.file.writetype.default": "CACHE_THROUGH"}).start()
     os.chmod(node.directory, 0o755)
     (node.ufs / "team").mkdir()
@@ -420,11 +421,11 @@ def test_set_id_and_sticky_bits_are_kept_and_obeyed(make_node):
             assert program.stat().st_mode & 0o7777 == (0o6777 if user == 0 else 0o777)
         node.alluxio("fs", "chmod", "3755", "/scratch")
         assert "drwxr-xr-x" in node.alluxio("fs", "ls", "/").stdout
-        wait_until(lambda: scratch.stat().st_mode & 0o7777 == 0o3755, "others see it")
+        wait_until(lambda: scratch.stat().st_mode & 0o7777 == 0o3755, "the mount sees the new mode")
 
 
 @needs_fuse
-def test_a_file_that_is_open_has_the_group_that_its_directory_was_just_given(make_node):
+def test_an_open_file_inherits_the_current_group_of_its_directory(make_node):
     node = make_node({"alluxio.user.file.writetype.default": "MUST_CACHE"}).start()
     with mounted(node, **USERS) as mount:
         for number in range(4):
@@ -441,8 +442,8 @@ def test_a_file_that_is_open_has_the_group_that_its_directory_was_just_given(mak
 @needs_fuse
 @pytest.mark.parametrize("trusted, write_type", [
     (True, "CACHE_THROUGH"), (True, "ASYNC_THROUGH"), (False, "CACHE_THROUGH")])
-def test_users_of_a_mount_beside_servers_without_privileges(make_node, trusted, write_type):
-    """As the installed units run them. What is not allowed leaves nothing behind."""
+def test_a_multi_user_mount_works_with_unprivileged_servers(make_node, trusted, write_type):
+    """The installed units run the servers this way. A denied operation leaves nothing behind."""
     node = make_node({"alluxio.user.file.writetype.default": write_type,
                       **({"alluxio.security.authorization.permission.supergroup": "root"}
                          if trusted else {})})
@@ -454,7 +455,7 @@ def test_users_of_a_mount_beside_servers_without_privileges(make_node, trusted, 
     node.start()
     node.alluxio("fs", "mkdir", "/pub")
     node.alluxio("fs", "chmod", "777", "/pub")
-    node.host = LOOPBACK  # the mount is root's
+    node.host = LOOPBACK  # the mount runs as root
     with mounted(node, **USERS) as mount:
         public = mount.point / "pub"
         run_as(NOBODY, NOBODY, "sh", "-c", f"umask 077; echo mine >{public}/f",

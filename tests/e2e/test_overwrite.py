@@ -84,7 +84,7 @@ def test_a_change_in_place_with_must_cache_leaves_the_ufs_version(node, mounts, 
 
 @pytest.mark.parametrize("write_type", CACHED_FIRST)
 def test_an_outdated_temporary_file_does_not_replace_the_ufs_version(node, mounts, folder, write_type):
-    """mkstemp(3) and close, then save to that name and rename. The UFS has the empty file by then."""
+    """mkstemp(3) and close, then save to that name and rename. The UFS has the empty file."""
     directory = mounts[write_type, "local"] / folder
     (node.ufs / folder / "tmp").touch()
     (directory / "tmp").write_bytes(NEW)

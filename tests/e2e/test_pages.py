@@ -10,12 +10,12 @@ from browser import Browser
 from conftest import free_ports, wait_until, web_json
 
 
-def test_a_store_that_answers_and_takes_no_files_is_shown(make_node):
+def test_the_web_ui_shows_a_reachable_ufs_that_rejects_writes(make_node):
     node = make_node().start()
-    store = node.directory / "small"
+    small_ufs = node.directory / "small"
     (node.directory / "large").write_bytes(b"x" * 200_000)
-    store.mkdir()
-    if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "small", store], check=False).returncode != 0:
+    small_ufs.mkdir()
+    if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "small", small_ufs], check=False).returncode != 0:
         pytest.skip("nothing can be mounted here")
 
     def error():
@@ -27,26 +27,26 @@ def test_a_store_that_answers_and_takes_no_files_is_shown(make_node):
                      f"/small/{write_type}", check=False)
 
     try:
-        node.alluxio("fs", "mount", "/small", str(store))
+        node.alluxio("fs", "mount", "/small", str(small_ufs))
         assert error() == ""
         write("THROUGH")
-        wait_until(lambda: "failed to write" in error(), "the write is shown")
+        wait_until(lambda: "failed to write" in error(), "the failed write is shown")
         write("ASYNC_THROUGH")
-        wait_until(lambda: "No space left" in error(), "the file that waits is shown")
+        wait_until(lambda: "No space left" in error(), "the failed persist is shown")
         node.alluxio("fs", "rm", "/small/ASYNC_THROUGH")
         assert "files wait" not in error()
     finally:
-        subprocess.run(["umount", "--lazy", store], check=True)
+        subprocess.run(["umount", "--lazy", small_ufs], check=True)
 
 
-def test_the_log_level_is_told_where_alluxio_has_its_job_service(make_node):
+def test_the_log_level_is_served_on_the_job_service_ports(make_node):
     ports = dict(zip(("master", "worker"), free_ports(2)))
     make_node({f"alluxio.job.{role}.web.port": port for role, port in ports.items()}).start()
     for role, port in ports.items():
         assert web_json(port, f"job_{role}/logLevel?logName=alluxio")["logName"] == "alluxio"
 
 
-NOTE_ERRORS = """window.errors = [];
+RECORD_ERRORS = """window.errors = [];
 addEventListener("error", (event) => errors.push(event.message));
 addEventListener("unhandledrejection", (event) => errors.push(String(event.reason)));"""
 
@@ -62,10 +62,10 @@ def test_a_browser_shows_each_page(make_node):
     browser = Browser(node.directory / "browser")
 
     def shows(text):
-        def there():
+        def has_text():
             assert not browser.evaluate("window.errors?.join()")
             return text in (browser.evaluate("document.querySelector('main')?.textContent") or "")
-        wait_until(there, f"the page has {text}")
+        wait_until(has_text, f"the page has {text}")
 
     try:
         for port, address, first, pages in (
@@ -74,7 +74,7 @@ def test_a_browser_shows_each_page(make_node):
                   "data": "greeting", "mounts": str(node.ufs), "jobs": "Jobs", "masters": "leader", **common}),
                 (node.worker_web_port, "config", "alluxio.worker.hostname",
                  {"overview": str(node.ram), "files": "/folder/greeting", **common})):
-            browser.open(f"http://127.0.0.1:{port}/{address}", NOTE_ERRORS)  # as Alluxio has it
+            browser.open(f"http://127.0.0.1:{port}/{address}", RECORD_ERRORS)  # Alluxio's URL
             shows(first)
             for page, text in pages.items():
                 browser.evaluate(f"document.querySelector('main').replaceChildren(); location.hash = '#/{page}'")

@@ -1,5 +1,5 @@
-"""Asynchronous persistence, with a real worker: what is written ends in the under file system, and
-what is renamed or deleted meanwhile ends where it belongs."""
+"""Asynchronous persistence with a real worker. Written files reach the UFS, and concurrent renames
+and deletes are reflected there."""
 
 import fcntl
 import os
@@ -43,12 +43,12 @@ def files_below(directory):
             return {str(path)[len(str(directory)):]: path.read_bytes()
                     for path in directory.rglob("*") if path.is_file()}
         except FileNotFoundError:
-            pass  # one has just gone: look again
+            pass  # a file has just been removed: scan again
 
 
 def wait_for_files(directory, expected):
-    """What a persist that was given up has written there goes a little later."""
-    wait_until(lambda: files_below(directory) == expected, "the UFS is as the namespace")
+    """Wait for exactly these files. The output of a cancelled persist is removed with a delay."""
+    wait_until(lambda: files_below(directory) == expected, "the UFS matches the namespace")
 
 
 def test_a_written_file_is_persisted_and_stays_cached(node, root, tmp_path):
@@ -74,7 +74,7 @@ def test_persisting_begins_after_the_initial_wait(node):
         (mount.point / "at once").write_bytes(b"x")
         wait_until((node.ufs / "at once").exists, "the later file is persisted")
         assert not (node.ufs / "waits").exists()
-        since_ms = wait_until(lambda: master_metric(node, "FilesToBePersistedSince"), "it is the one that waits")
+        since_ms = wait_until(lambda: master_metric(node, "FilesToBePersistedSince"), "only the first file is waiting")
         node.alluxio("fs", "chmod", "600", "/waits")
         assert master_metric(node, "FilesToBePersistedSince") == since_ms
         os.utime(mount.point / "waits", (1, 1))  # as cp -p does
@@ -89,7 +89,7 @@ def test_an_empty_file_is_persisted(node, root):
 
 
 @pytest.mark.parametrize("write_type", ["ASYNC_THROUGH", "MUST_CACHE"])
-def test_a_lower_quota_costs_no_file_that_is_only_cached(make_node, write_type):
+def test_lowering_the_quota_loses_no_unpersisted_file(make_node, write_type):
     node = make_node({"alluxio.worker.ramdisk.size": "64MB", "alluxio.worker.free.space.timeout": "1s"}).start()
     contents = {f"{kind}{number}": os.urandom(4 << 20) for kind in ("saved", "only") for number in range(3)}
     for name, data in contents.items():
@@ -123,9 +123,9 @@ def test_empty_directories_are_persisted(node, root, tmp_path):
     node.alluxio("fs", "rm", "-R", "/removed")
     expected = {"copied", "copied/empty", "copied/empty/deep", "copied/full", "asked", "there", "alone",
                 "alone/below"}
-    wait_until(lambda: directories_below(node.ufs) == expected, "they are in the under file system")
+    wait_until(lambda: directories_below(node.ufs) == expected, "the directories are in the UFS")
     wait_until(lambda: all(info.persisted for info in root.list("/", recursive=True)), "all is persisted")
-    # Scratch data is persisted when somebody says so.
+    # Scratch data is persisted only on request.
     node.alluxio("fs", "-Dalluxio.user.file.writetype.default=MUST_CACHE", "mkdir", "/scratch/a", "/scratch/b",
                  "/lone")
     assert node.alluxio("fs", "persist", "/scratch").stdout.startswith("Found 2 files to persist.\n")
@@ -145,12 +145,12 @@ def test_an_empty_directory_made_on_a_mount_is_persisted(node, root, write_type)
         if write_type == "MUST_CACHE":
             assert not root.status("/a/b").persisted and directories_below(node.ufs) == set()
         else:
-            wait_until(lambda: root.status("/a/b").persisted, "it is persisted")
+            wait_until(lambda: root.status("/a/b").persisted, "the directory is persisted")
             assert directories_below(node.ufs) == {"a", "a/b"}
 
 
-def test_times_and_modes_set_at_any_moment_reach_the_under_file_system(node, root, tmp_path):
-    """Before, while and after the files are persisted: what cp -p and tar do as they go."""
+def test_times_and_modes_set_at_any_moment_reach_the_ufs(node, root, tmp_path):
+    """They are set before, during and after the persist, as by cp -p and tar."""
     node.alluxio("fs", "copyFromLocal", str(local_tree(tmp_path / "in", 60)), "/d")
     names = sorted(os.listdir(tmp_path / "in"))
     mode = common_pb2.PMode(ownerBits=common_pb2.READ_WRITE, groupBits=common_pb2.READ,
@@ -161,21 +161,21 @@ def test_times_and_modes_set_at_any_moment_reach_the_under_file_system(node, roo
         root.fs("SetAttribute", path=f"/d/{name}", options=fs_pb2.SetAttributePOptions(mode=mode))
     wait_until(lambda: not waiting(root), "all is persisted")
 
-    def stray():
+    def mismatches():
         found = {name: os.stat(node.ufs / "d" / name) for name in names}
         return [(name, oct(status.st_mode), status.st_mtime_ns)
                 for number, (name, status) in enumerate(found.items())
                 if (status.st_mode & 0o777, status.st_mtime_ns // 1000000)
                 != (0o640, 1_000_000_000_000 + number)]
-    wait_until(lambda: not stray(), "all attributes are there")
+    wait_until(lambda: not mismatches(), "all attributes are in the UFS")
 
 
 @pytest.mark.sanitized
-def test_renames_and_deletes_meet_running_persists(node, root, tmp_path):
+def test_renames_and_deletes_race_with_persists(node, root, tmp_path):
     source = local_tree(tmp_path / "in", 90)
     problems = []
 
-    def meddle():
+    def rename_and_remove():
         channel = Channel(node.master_address, os.environ.get("USER", "root"))
         for number in range(90):
             path = f"/d/{number:03d}"
@@ -191,7 +191,7 @@ def test_renames_and_deletes_meet_running_persists(node, root, tmp_path):
             except grpc.RpcError as error:
                 problems.append((path, error))
         channel.close()
-    thread = threading.Thread(target=meddle)
+    thread = threading.Thread(target=rename_and_remove)
     thread.start()
     node.alluxio("fs", "copyFromLocal", str(source), "/d")
     thread.join(120)
@@ -228,7 +228,7 @@ def test_a_tree_that_is_being_persisted_can_be_deleted_and_renamed(node, root, t
 
 
 def test_directories_that_move_before_they_are_persisted_leave_nothing_behind(node, root):
-    """Their place in the under file system is made while they go."""
+    """The renames race with the creation of the directories in the UFS."""
     numbers = range(200)
     for number in numbers:
         root.fs("CreateFile", path=f"/old{number}/f",
@@ -241,7 +241,7 @@ def test_directories_that_move_before_they_are_persisted_leave_nothing_behind(no
             try:
                 channel.fs("ScheduleAsyncPersistence", path=f"/old{number}/f")
             except grpc.RpcError as error:
-                assert error.code() == grpc.StatusCode.NOT_FOUND  # it has gone already
+                assert error.code() == grpc.StatusCode.NOT_FOUND  # already renamed
         channel.close()
     thread = threading.Thread(target=persist)
     thread.start()
@@ -250,20 +250,20 @@ def test_directories_that_move_before_they_are_persisted_leave_nothing_behind(no
     thread.join(60)
     wait_until(lambda: not waiting(root), "all is persisted")
     wait_until(lambda: not [name for name in os.listdir(node.ufs) if name.startswith("old")],
-               "nothing is left at the old places")
+               "nothing is left at the old paths")
     assert {info.name for info in root.list("/", commonOptions=ALWAYS)} == {
         f"new{number}" for number in numbers}
 
 
 @needs_fuse
 @pytest.mark.parametrize("how", ["emptied", "overwritten"])
-def test_an_old_content_does_not_come_back_from_the_under_file_system(make_node, how):
-    """The new one is removed before it is persisted."""
+def test_an_old_version_does_not_reappear_from_the_ufs(make_node, how):
+    """The new version is removed before it is persisted."""
     node = make_node({"alluxio.user.file.persistence.initial.wait.time": "2s"}).start()
     channel = Channel(node.master_address, os.environ.get("USER", "root"))
     with mounted(node) as mount:
         (mount.point / "f").write_bytes(b"old")
-        wait_until(lambda: (node.ufs / "f").exists(), "it is persisted")
+        wait_until(lambda: (node.ufs / "f").exists(), "the file is persisted")
         if how == "emptied":
             (mount.point / "f").write_bytes(b"newer")
         else:
@@ -271,15 +271,15 @@ def test_an_old_content_does_not_come_back_from_the_under_file_system(make_node,
                        options={"overwrite": True, "blockSizeBytes": 1 << 20})
             channel.fs("CompleteFile", path="/f")
         node.alluxio("fs", "rm", "/f")
-        wait_until(lambda: not os.listdir(node.ufs), "nothing is left, nor half written")
+        wait_until(lambda: not os.listdir(node.ufs), "the UFS has no file, not even a partial one")
         assert node.alluxio("fs", "ls", "-f", "/").stdout == ""
     channel.close()
 
 
 @needs_fuse
 @pytest.mark.parametrize("how", ["appended to", "replaced"])
-def test_the_old_content_stays_in_the_under_file_system_until_the_new_one_is_there(node, how):
-    """Else what was saved long ago would be nowhere but in the cache."""
+def test_the_ufs_keeps_the_old_version_until_the_new_one_is_persisted(node, how):
+    """Otherwise data that was persisted long ago would exist only in the cache."""
     old = os.urandom(1 << 20) + b"old"
 
     def change(path):
@@ -306,7 +306,7 @@ def test_the_old_content_stays_in_the_under_file_system_until_the_new_one_is_the
 
 
 @needs_fuse
-def test_a_log_that_never_rests_is_persisted_now_and_then(node):
+def test_a_continuously_appended_log_is_persisted_periodically(node):
     with mounted(node) as mount:
         line = b"x" * 99 + b"\n"
         length = 8 << 20
@@ -321,7 +321,7 @@ def test_a_log_that_never_rests_is_persisted_now_and_then(node):
                 persisted.add((node.ufs / "log").stat().st_size)
             assert time.monotonic() < end, f"{persisted} of {length} bytes"
         assert (mount.point / "log").stat().st_size == length
-        wait_until(lambda: (node.ufs / "log").stat().st_size == length, "all is persisted when it rests")
+        wait_until(lambda: (node.ufs / "log").stat().st_size == length, "all is persisted once the appends stop")
         assert (node.ufs / "log").read_bytes().strip(b"-") == line * ((length - (8 << 20)) // 100)
 
 
@@ -332,7 +332,7 @@ def persist_empty(channel, path):
 
 
 def has_unread_request(node):
-    """Something was sent to the worker that it has not read."""
+    """Return true if the worker's socket has unread data."""
     for name in ("tcp", "tcp6"):
         lines = Path(f"/proc/{node.worker.pid}/net/{name}").read_text(encoding="ascii").splitlines()
         for fields in (line.split() for line in lines[1:]):
@@ -343,23 +343,23 @@ def has_unread_request(node):
 
 
 def persists_ended(node):
-    """Since ask()."""
+    """Return the number of persists that have ended since start_stalled_persist()."""
     ended = sum(master_metric(node, f"AsyncPersist{how}") for how in ("Success", "Cancel", "Fail"))
     return ended - node.ended_before
 
 
-def ask(node, path):
-    """The worker is asked to persist a file, and stands still until it gets a SIGCONT."""
+def start_stalled_persist(node, path):
+    """Stop the worker and have the master send it a persist request. SIGCONT resumes the worker."""
     node.ended_before = 0
     node.ended_before = persists_ended(node)
     stop_process(node.worker.process)
     node.channel.fs("ScheduleAsyncPersistence", path=path)
-    wait_until(lambda: has_unread_request(node), "the worker is asked")
+    wait_until(lambda: has_unread_request(node), "the request has reached the worker")
 
 
 @pytest.fixture
 def connected(make_node):
-    """The master has asked the worker before."""
+    """A node whose master already has a connection to the worker."""
     node = make_node({"alluxio.user.file.writetype.default": "MUST_CACHE"}).start()
     node.channel = Channel(node.master_address, os.environ.get("USER", "root"))
     persist_empty(node.channel, "/first")
@@ -372,40 +372,40 @@ def connected(make_node):
 
 @pytest.fixture
 def slow(connected, tmp_path):
-    """A worker that is asked to persist the old content of /d/f, and stands still."""
-    (tmp_path / "old").write_bytes(bytes(30 << 20))  # takes longer than what comes after it
+    """A node whose stopped worker has a pending request to persist the old version of /d/f."""
+    (tmp_path / "old").write_bytes(bytes(30 << 20))  # takes longer than later persists
     connected.alluxio("fs", "copyFromLocal", str(tmp_path / "old"), "/d/f")
-    ask(connected, "/d/f")
+    start_stalled_persist(connected, "/d/f")
     return connected
 
 
-def known(node, path, content):
-    """A file that somebody else has put into the under file system."""
+def put_and_load(node, path, content):
+    """Write a file directly to the UFS and load its metadata."""
     (node.ufs / path[1:]).parent.mkdir(exist_ok=True)
     (node.ufs / path[1:]).write_bytes(content)
     node.channel.status(path)
 
 
-def test_nobody_waits_for_a_persist_and_it_does_not_overwrite_what_was_moved_there(slow):
-    known(slow, "/new", b"new")
+def test_a_persist_neither_blocks_nor_overwrites_a_replacing_rename(slow):
+    put_and_load(slow, "/new", b"new")
     slow.channel.call("PosixService", "RenameReplace", path="/new", dst_path="/d/f")
-    wait_until(lambda: persists_ended(slow) == 1, "it is given up while the worker stands still")
+    wait_until(lambda: persists_ended(slow) == 1, "the persist is cancelled while the worker is stopped")
     os.kill(slow.worker.pid, signal.SIGCONT)
     persist_empty(slow.channel, "/last")
-    wait_until(lambda: slow.channel.status("/last").persisted, "the worker goes on")
+    wait_until(lambda: slow.channel.status("/last").persisted, "the worker resumes")
     wait_for_files(slow.ufs, {"/d/f": b"new", "/last": b""})
 
 
-def test_an_old_persist_does_not_overwrite_what_lies_in_another_directory_of_its_name(slow):
-    known(slow, "/d.new/f", b"new")
+def test_an_old_persist_does_not_overwrite_a_file_in_a_replaced_directory(slow):
+    put_and_load(slow, "/d.new/f", b"new")
     slow.channel.fs("Remove", path="/d", options={"recursive": True})
     slow.channel.fs("Rename", path="/d.new", dstPath="/d")
     os.kill(slow.worker.pid, signal.SIGCONT)
-    wait_until(lambda: persists_ended(slow) == 1, "the worker was told, or has written it")
+    wait_until(lambda: persists_ended(slow) == 1, "the persist is cancelled or complete")
     wait_for_files(slow.ufs, {"/d/f": b"new"})
 
 
-def test_times_set_while_a_file_is_persisted_are_no_change_of_its_content(slow):
+def test_times_set_during_a_persist_do_not_create_a_new_version(slow):
     before = slow.channel.status("/d/f")
     slow.channel.call("PosixService", "SetTimes", path="/d/f", modification_time_ms=10 ** 12)
     os.kill(slow.worker.pid, signal.SIGCONT)
@@ -424,11 +424,11 @@ def test_a_file_is_persisted_where_its_directory_was_moved_to(slow):
 
 
 @pytest.mark.parametrize("how", ["moved", "removed"])
-def test_a_directory_does_not_wait_for_what_is_just_written_in_it(connected, tmp_path, how):
+def test_a_directory_change_does_not_wait_for_a_persist_inside_it(connected, tmp_path, how):
     (tmp_path / "f").write_bytes(bytes(100 << 20))
     connected.alluxio("fs", "copyFromLocal", str(tmp_path / "f"), "/d/f")
     connected.channel.fs("ScheduleAsyncPersistence", path="/d/f")
-    # Or has written it: then nobody has to wait, and the rest holds all the same.
+    # If the worker has already finished, nothing blocks and the checks below still hold.
     wait_until(lambda: list(connected.ufs.glob("d/*")), "the worker is writing", pause_s=0.001)
     stop_process(connected.worker.process)
     if how == "moved":
@@ -443,28 +443,28 @@ def test_a_directory_does_not_wait_for_what_is_just_written_in_it(connected, tmp
     assert master_metric(connected, "AsyncPersistFail") == 0
 
 
-def test_a_persist_for_a_master_that_died_does_not_overwrite_what_is_newer(connected):
+def test_a_persist_for_a_dead_master_does_not_overwrite_a_newer_file(connected):
     connected.alluxio("fs", "touch", "/d/f")
-    ask(connected, "/d/f")
+    start_stalled_persist(connected, "/d/f")
     connected.master.kill()
     connected.start_master()
     connected.channel.close()
     connected.channel = Channel(connected.master_address, os.environ.get("USER", "root"))
-    known(connected, "/new", b"new")
+    put_and_load(connected, "/new", b"new")
     connected.channel.call("PosixService", "RenameReplace", path="/new", dst_path="/d/f")
     os.kill(connected.worker.pid, signal.SIGCONT)
     persist_empty(connected.channel, "/last")
-    wait_until(lambda: connected.channel.status("/last").persisted, "the worker goes on")
+    wait_until(lambda: connected.channel.status("/last").persisted, "the worker resumes")
     wait_for_files(connected.ufs, {"/d/f": b"new", "/last": b""})
 
 
 @pytest.fixture
 def waiting_move(node, root):
-    """A call that waits for its turn behind the removal of a directory, in which somebody else is
-    writing for longer than the removal has patience."""
+    """A rename that waits for a path lock held by the removal of a directory. Another process keeps
+    writing in that directory for longer than the removal retries."""
     node.channel = root
-    known(node, "/d/f", b"")
-    known(node, "/new", b"new")
+    put_and_load(node, "/d/f", b"")
+    put_and_load(node, "/new", b"new")
     with open(node.ufs / "d/.alluxio_tmp.0", "wb") as writing:
         fcntl.flock(writing, fcntl.LOCK_EX)
         node.began = time.monotonic()
@@ -472,20 +472,21 @@ def waiting_move(node, root):
                                         options={"recursive": True, "unchecked": True})
         wait_until(lambda: not (node.ufs / "d/f").exists(), "the removal has begun")
         node.move = root.call_future("PosixService", "RenameReplace", path="/new", dst_path="/d/g")
-        root.status("/new")  # it has come
+        root.status("/new")  # the rename has arrived
         yield node
 
 
-def test_a_call_that_is_given_up_while_it_waits_changes_nothing(waiting_move):
+def test_a_call_cancelled_while_waiting_changes_nothing(waiting_move):
     waiting_move.move.cancel()
     if time.monotonic() - waiting_move.began > 1.5:
-        pytest.skip("this machine stood still: the removal, which tries for 2 s, may have ended before")
+        pytest.skip("the machine stalled: the removal, which retries for 2 s, may have ended already")
     assert waiting_move.removal.exception() is not None
-    waiting_move.channel.fs("Rename", path="/new", dstPath="/newer")  # its turn is after that one's
+    # Queued behind the cancelled call.
+    waiting_move.channel.fs("Rename", path="/new", dstPath="/newer")
     assert (waiting_move.ufs / "newer").read_bytes() == b"new"
 
 
-def test_a_call_that_waits_for_another_does_not_hold_a_stop(waiting_move):
+def test_a_call_waiting_for_another_does_not_block_shutdown(waiting_move):
     assert waiting_move.master.stop() == 0
 
 
@@ -494,12 +495,12 @@ def test_an_old_persist_does_not_overwrite_a_newer_one(slow):
     slow.channel.fs("CompleteFile", path="/d/f")
     slow.channel.fs("ScheduleAsyncPersistence", path="/d/f")
     os.kill(slow.worker.pid, signal.SIGCONT)
-    wait_until(lambda: persists_ended(slow) == 2, "both are persisted, or needed it no more")
+    wait_until(lambda: persists_ended(slow) == 2, "both persists are complete or cancelled")
     assert slow.channel.status("/d/f").persisted
     assert (slow.ufs / "d/f").read_bytes() == b""
 
 
-def test_what_waits_is_persisted_after_a_restart_of_the_master(node, root, tmp_path):
+def test_pending_persists_resume_after_a_master_restart(node, root, tmp_path):
     source = local_tree(tmp_path / "in", 20)
     node.alluxio("fs", "copyFromLocal", str(source), "/d")
     node.master.kill()
@@ -514,7 +515,7 @@ BLOCK = 1 << 20
 
 
 def write_block(worker, block_id, data):
-    """As a Java client does."""
+    """Write a block as the Java client does."""
     command = block_worker_pb2.WriteRequestCommand(
         type=block_worker_pb2.ALLUXIO_BLOCK, id=block_id, tier=0, pin_on_create=True,
         space_to_reserve=len(data))
@@ -529,7 +530,7 @@ def write_block(worker, block_id, data):
 
 @pytest.fixture
 def spread(make_node, node, root):
-    """A file whose blocks a client has dealt out to three workers."""
+    """A file whose blocks a client has distributed over three workers."""
     node.channel = root
     node.workers = [node] + [make_node({"alluxio.master.rpc.port": node.rpc_port})
                              for _ in range(2)]
@@ -563,7 +564,7 @@ def test_a_file_is_persisted_when_the_holder_of_a_block_is_back(spread, how):
     else:
         stop_process(lost.worker.process)
     spread.channel.fs("ScheduleAsyncPersistence", path="/f")
-    wait_until(lambda: master_metric(spread, "AsyncPersistFail") >= 2, "it is tried again")
+    wait_until(lambda: master_metric(spread, "AsyncPersistFail") >= 2, "the persist is retried")
     assert f"{lost.host.address}:{lost.worker_port}" in spread.master.text()
     assert not spread.channel.status("/f").persisted and not (spread.ufs / "f").exists()
     if how == "died":

@@ -1,4 +1,4 @@
-"""What programs do with open files, and find in no other file system's way."""
+"""POSIX semantics of open files that programs rely on."""
 
 import errno
 import itertools
@@ -23,7 +23,7 @@ def with_type(write_type):
 
 
 @pytest.mark.parametrize("write_type", WRITE_TYPES)
-def test_who_writes_to_a_file_of_others_does_not_get_it(node, mount, write_type):
+def test_writing_to_another_users_file_keeps_its_owner(node, mount, write_type):
     (mount.point / "ours").mkdir()
     (mount.point / "ours").chmod(0o777)
     file = mount.point / "ours" / "f"
@@ -68,7 +68,7 @@ def test_an_open_file_can_be_renamed(node, write_type):
 
 
 def test_a_directory_has_the_time_of_its_last_change(mount):
-    """At once, or rsync does not set it again after the files came."""
+    """The mtime must change at once, or rsync does not restore it after copying the files."""
     directory = mount.point / "d"
     changes = [lambda: (directory / "f").write_bytes(b"x"), lambda: (directory / "sub").mkdir(),
                lambda: (directory / "f").rename(directory / "g"), (directory / "g").unlink,
@@ -81,7 +81,7 @@ def test_a_directory_has_the_time_of_its_last_change(mount):
         assert directory.stat().st_mtime > 1000
 
 
-def test_an_open_file_keeps_its_number_while_others_write_to_it(mount):
+def test_an_open_file_keeps_its_inode_number_while_others_write_to_it(mount):
     file = mount.point / "f"
     file.write_bytes(b"one")
     with open(file, "r+b", buffering=0) as first:
@@ -92,8 +92,8 @@ def test_an_open_file_keeps_its_number_while_others_write_to_it(mount):
         assert first.read() == b"two"
 
 
-def test_who_opens_a_file_at_the_same_time_writes_to_the_same(mount):
-    """Nobody has it open: each might begin a version of its own, of which the last one stays."""
+def test_concurrent_opens_write_to_the_same_version(mount):
+    """If each open of the closed file started its own version, only the last one would survive."""
     file = mount.point / "f"
 
     def count(at):
@@ -111,8 +111,9 @@ def test_who_opens_a_file_at_the_same_time_writes_to_the_same(mount):
     assert file.read_bytes() == bytes([often(250)] * 8)
 
 
-def test_who_empties_a_file_at_the_same_time_writes_to_the_same(mount):
-    """Each open takes the file away that is there: none may fail for it, and one stays."""
+def test_concurrent_truncating_opens_all_succeed(mount):
+    """Each open replaces the existing file. No open may fail because of that, and one file
+    remains."""
     file = mount.point / "f"
     failed = []
 
@@ -136,7 +137,7 @@ def test_who_empties_a_file_at_the_same_time_writes_to_the_same(mount):
     assert os.listdir(mount.point) == ["f"]
 
 
-def add_often(path, times):
+def increment_counter(path, times):
     connection = sqlite3.connect(path, timeout=60, isolation_level=None)
     for _ in range(times):
         connection.execute("begin immediate")
@@ -150,12 +151,12 @@ def test_processes_share_a_database(mount, mode):
     path = mount.point / "counts.db"
     sqlite3.connect(path).executescript(
         f"pragma journal_mode = {mode}; create table c (n int); insert into c values (0);")
-    with multiprocessing.Pool(4) as pool:  # tells what went wrong in them
-        pool.starmap(add_often, [(path, 10)] * 4, chunksize=1)
+    with multiprocessing.Pool(4) as pool:  # propagates exceptions from the processes
+        pool.starmap(increment_counter, [(path, 10)] * 4, chunksize=1)
     assert sqlite3.connect(path).execute("select n from c").fetchone() == (40,)
 
 
-def test_mounts_of_one_host_have_web_ports_of_their_own(node):
+def test_mounts_on_one_host_get_different_web_ports(node):
     port = free_ports(1)[0]
     web = ["alluxio.fuse.web.enabled=true", "alluxio.fuse.web.bind.host=127.0.0.1",
            f"alluxio.fuse.web.port={port}"]
@@ -168,7 +169,7 @@ def test_mounts_of_one_host_have_web_ports_of_their_own(node):
                 assert answer.status == 200
 
 
-def test_an_owner_that_the_under_file_system_cannot_have_is_refused(node):
+def test_an_owner_unknown_to_the_ufs_is_refused(node):
     (node.ufs / "f").write_bytes(b"x")
     refused = node.alluxio("fs", "chown", "no-such-user", "/f", check=False)
     assert refused.returncode != 0 and "no-such-user" in refused.stdout + refused.stderr
@@ -178,8 +179,8 @@ def test_an_owner_that_the_under_file_system_cannot_have_is_refused(node):
         assert (node.ufs / "f").owner() == "nobody"
 
 
-def test_who_reads_a_file_that_was_replaced_is_told_so(make_node):
-    """Its data were in the cache alone, and are gone with it."""
+def test_reading_a_replaced_file_fails_with_estale(make_node):
+    """Its data was only in the cache, and was freed with the file."""
     node = make_node({"alluxio.user.block.size.bytes.default": "1MB"}).start()
     with mounted(node, properties=[*with_type("MUST_CACHE"),
                                    "alluxio.user.short.circuit.enabled=false"]) as mount:
@@ -190,17 +191,18 @@ def test_who_reads_a_file_that_was_replaced_is_told_so(make_node):
             assert reader.read(1) == b"\0"
             node.alluxio("fs", "rm", "/f")
             other.rename(file)
-            wait_until(lambda: worker_metric(node, "CapacityUsed") < 1 << 20, "the data are gone")
+            wait_until(lambda: worker_metric(node, "CapacityUsed") < 1 << 20, "the data is freed")
             began = time.monotonic()
             with pytest.raises(OSError) as failed:
                 os.pread(reader.fileno(), 1, 7 << 20)
-            assert failed.value.errno == errno.ESTALE and time.monotonic() - began < 60  # of 300
+            # Well below the timeout of 300 s.
+            assert failed.value.errno == errno.ESTALE and time.monotonic() - began < 60
         assert file.read_bytes() == b"new"
 
 
 @pytest.mark.parametrize("options", [[], ["no_passthrough"]], ids=["passthrough", "no_passthrough"])
-def test_what_finds_no_room_in_the_cache_is_written_through(make_node, options):
-    """The source is held by its reader, so nothing can make way for the copy."""
+def test_a_file_that_does_not_fit_in_the_cache_is_written_through(make_node, options):
+    """The reader pins the source, so nothing can be evicted for the copy."""
     node = make_node({"alluxio.worker.ramdisk.size": "24MB", "alluxio.worker.free.space.timeout": "1s",
                       "alluxio.user.block.size.bytes.default": "4MB"}).start()
     data = os.urandom(16 << 20)
@@ -217,13 +219,14 @@ def test_what_finds_no_room_in_the_cache_is_written_through(make_node, options):
         assert sorted(os.listdir(mount.point)) == ["copy", "source"]
 
 
-def test_what_is_written_where_no_worker_takes_a_block_is_written_through(make_node):
+def test_a_file_is_written_through_if_no_worker_can_hold_a_block(make_node):
     node = make_node({"alluxio.worker.ramdisk.size": "24MB"}).start()  # a block has 64 MB
     remote = "alluxio.user.short.circuit.enabled=false"
     with mounted(node, properties=[*with_type("ASYNC_THROUGH"), remote]) as mount:
         (mount.point / "f").write_bytes(b"content")
         assert (node.ufs / "f").read_bytes() == (mount.point / "f").read_bytes() == b"content"
-    # Where one does, room is counted by what is written: after the first file none is left for a whole block.
+    # If a block fits, only the bytes written count: after the first file, less than a whole block
+    # is free.
     with mounted(node, point="two", properties=[*with_type("ASYNC_THROUGH"), remote,
                                                 "alluxio.user.block.size.bytes.default=16MB",
                                                 "alluxio.user.file.persistence.initial.wait.time=1h"]) as mount:
@@ -233,8 +236,8 @@ def test_what_is_written_where_no_worker_takes_a_block_is_written_through(make_n
             assert not (node.ufs / str(length)).exists()
 
 
-def test_a_host_without_worker_writes_anywhere(node, mount):
-    """In files of any length. What is synced is there for others, and outlives the mount."""
+def test_a_remote_mount_writes_at_any_offset(node, mount):
+    """The file may have any length. Synced data is visible to others and survives the mount."""
     remote = "alluxio.user.short.circuit.enabled=false"
     middle, end = 1 << 30, 3 << 30
     with mounted(node, properties=[*with_type("MUST_CACHE"), remote], point="elsewhere") as elsewhere:
@@ -257,7 +260,7 @@ def test_a_host_without_worker_writes_anywhere(node, mount):
         assert os.pread(ours.fileno(), 9, end - 1) == b"\0end"
 
 
-def test_who_finds_no_room_keeps_what_was_written_before(make_node):
+def test_enospc_keeps_the_data_written_before(make_node):
     node = make_node({"alluxio.worker.ramdisk.size": "24MB", "alluxio.worker.free.space.timeout": "100ms",
                       "alluxio.user.block.size.bytes.default": "4MB"}).start()
     piece = os.urandom(8 << 20)
@@ -273,7 +276,8 @@ def test_who_finds_no_room_keeps_what_was_written_before(make_node):
         data = (mount.point / "log").read_bytes()
         assert len(data) == length and data.startswith(piece)
         (mount.point / "log").unlink()
-        with open(mount.point / "kernel", "wb", buffering=0) as file:  # it writes past the mount, if it may
+        # Uses passthrough, if available.
+        with open(mount.point / "kernel", "wb", buffering=0) as file:
             with pytest.raises(OSError) as failed:
                 for _ in range(5):
                     file.write(piece)
@@ -283,8 +287,8 @@ def test_who_finds_no_room_keeps_what_was_written_before(make_node):
 
 
 @pytest.mark.parametrize("write_type", ["MUST_CACHE", "CACHE_THROUGH", "ASYNC_THROUGH"])
-def test_holes_take_no_room(make_node, write_type):
-    """Neither in the cache, which is smaller than these files, nor in the under file system."""
+def test_holes_use_no_space(make_node, write_type):
+    """Neither in the cache, which is smaller than these files, nor in the UFS."""
     node = make_node({"alluxio.worker.ramdisk.size": "24MB"}).start()
     length = 1 << 30
     with mounted(node, properties=with_type(write_type)) as mount:
@@ -314,7 +318,7 @@ def test_holes_take_no_room(make_node, write_type):
             def is_persisted(name):
                 return "persistenceState=PERSISTED" in node.alluxio("fs", "stat", f"/{name}").stdout
 
-            wait_until(lambda: is_persisted("grown") and is_persisted("made"), "they are persisted")
+            wait_until(lambda: is_persisted("grown") and is_persisted("made"), "both files are persisted")
             check(node.ufs)
             assert all((node.ufs / name).stat().st_blocks < 4096 for name in ("grown", "made"))
         node.worker.stop()
@@ -324,8 +328,8 @@ def test_holes_take_no_room(make_node, write_type):
 
 
 @pytest.mark.parametrize("write_type", ["THROUGH", "ASYNC_THROUGH"])
-def test_the_store_s_file_with_holes_keeps_them_when_it_is_changed(make_node, write_type):
-    """Though it is larger than the cache."""
+def test_a_sparse_ufs_file_stays_sparse_when_modified(make_node, write_type):
+    """The file is larger than the cache."""
     node = make_node({"alluxio.worker.ramdisk.size": "24MB"}).start()
     length = 64 << 20
     with open(node.ufs / "f", "wb") as file:
@@ -336,12 +340,12 @@ def test_the_store_s_file_with_holes_keeps_them_when_it_is_changed(make_node, wr
             file.seek(length // 2)
             file.write(b"middle")
         want = b"begin".ljust(length // 2, b"\0") + b"middle".ljust(length // 2, b"\0")
-        wait_until(lambda: (node.ufs / "f").read_bytes() == want, "the store has the change")
+        wait_until(lambda: (node.ufs / "f").read_bytes() == want, "the UFS has the change")
         assert (node.ufs / "f").stat().st_blocks < 8192 * 2
 
 
-def test_a_file_is_read_on_after_it_was_renamed(node, mount):
-    """Most of it is not in the cache: the worker is to fetch it from where it lies now."""
+def test_reads_continue_after_a_rename(node, mount):
+    """Most of the file is not cached, so the worker must fetch it from the new path."""
     data = os.urandom(24 << 20)
     (node.ufs / "d").mkdir()
     (node.ufs / "d" / "f").write_bytes(data)
@@ -352,14 +356,14 @@ def test_a_file_is_read_on_after_it_was_renamed(node, mount):
         (mount.point / "d").rename(mount.point / "e")
         assert os.pread(file.fileno(), 1 << 20, 23 << 20) == data[23 << 20:]
         (mount.point / "e" / "g").unlink()
-        try:  # it may have been fetched ahead
+        try:  # the range may have been prefetched
             assert os.pread(file.fileno(), 1 << 20, 18 << 20) == data[18 << 20:19 << 20]
         except OSError as error:
             assert error.errno == errno.ESTALE
 
 
-def test_a_file_is_read_on_after_its_mode_was_changed(node, mount):
-    """Its under file system says that it changed, and most of it is still to be fetched from there."""
+def test_reads_continue_after_a_chmod(node, mount):
+    """The UFS reports the file as changed while most of it is not cached yet."""
     data = os.urandom(24 << 20)
     (node.ufs / "f").write_bytes(data)
     with open(mount.point / "f", "rb", buffering=0) as file:
@@ -371,8 +375,8 @@ def test_a_file_is_read_on_after_its_mode_was_changed(node, mount):
 
 
 @pytest.mark.parametrize("lease", ["true", "false"])
-def test_a_file_in_the_place_of_a_renamed_one_is_not_read_for_it(node, lease):
-    """Nor cached for it: all who read it later would get the wrong bytes."""
+def test_reads_of_a_renamed_file_do_not_use_the_new_file_at_its_old_path(node, lease):
+    """Nor may the new file's data be cached for it: all later readers would get the wrong bytes."""
     old, new = os.urandom(8 << 20), os.urandom(8 << 20)
     (node.ufs / "f").write_bytes(old)
     with mounted(node, properties=["alluxio.user.short.circuit.enabled=" + lease]) as mount, \
@@ -387,7 +391,7 @@ def test_a_file_in_the_place_of_a_renamed_one_is_not_read_for_it(node, lease):
 
 @pytest.mark.parametrize("lease", ["true", "false"])
 def test_a_file_that_was_just_replaced_can_be_read(node, lease):
-    """The mount still believes in the old one when it opens the path."""
+    """The mount still caches the old file's metadata when it opens the path."""
     with mounted(node, properties=["alluxio.user.short.circuit.enabled=" + lease]) as mount, \
             mounted(node, properties=with_type("THROUGH"), point="other") as other:
         for i in range(8):
@@ -399,8 +403,8 @@ def test_a_file_that_was_just_replaced_can_be_read(node, lease):
             assert (mount.point / f"f{i}").read_bytes() == new
 
 
-def test_a_file_that_was_just_replaced_by_a_longer_one_is_not_cut(node):
-    """The mount believes in the length of the old one, and nobody told it at the open."""
+def test_a_read_of_a_file_just_replaced_by_a_longer_one_is_not_truncated(node):
+    """The mount still caches the old length, and the open does not refresh it."""
     with mounted(node, properties=["alluxio.user.short.circuit.enabled=false"]) as mount, \
             mounted(node, properties=with_type("THROUGH"), point="other") as other:
         for i in range(3):
@@ -413,12 +417,12 @@ def test_a_file_that_was_just_replaced_by_a_longer_one_is_not_cut(node):
                 assert (mount.point / f"f{i}").read_bytes() == new
             except OSError as error:
                 assert error.errno == errno.ESTALE
-            wait_until(lambda: (mount.point / f"f{i}").stat().st_size == len(new), "the new length")
+            wait_until(lambda: (mount.point / f"f{i}").stat().st_size == len(new), "the new length is visible")
             assert (mount.point / f"f{i}").read_bytes() == new
 
 
 def test_a_path_that_is_too_long_for_a_system_call_can_be_read(make_node):
-    """With the root of the under file system it has more than 4,095 bytes."""
+    """With the UFS root prepended, the path is longer than 4,095 bytes."""
     node = make_node({"alluxio.user.short.circuit.enabled": "false"}).start()
     names = ["d" * 200] * 20
     folder = os.open(node.ufs, os.O_PATH)
@@ -433,13 +437,13 @@ def test_a_path_that_is_too_long_for_a_system_call_can_be_read(make_node):
     assert node.alluxio("fs", "cat", "/" + "/".join(names + ["f" * 60])).stdout == "content"
 
 
-def test_a_name_that_is_gone_stays_gone_whoever_lists_meanwhile(mount):
-    """What a listing told of it may be older than its end."""
+def test_a_concurrent_listing_does_not_resurrect_a_removed_name(mount):
+    """The entry in a listing may predate the removal."""
     folder = mount.point / "d"
     folder.mkdir()
     over = threading.Event()
 
-    def look():
+    def list_and_stat():
         while not over.is_set():
             for entry in os.scandir(folder):
                 try:
@@ -447,9 +451,9 @@ def test_a_name_that_is_gone_stays_gone_whoever_lists_meanwhile(mount):
                 except FileNotFoundError:
                     pass
 
-    lookers = [threading.Thread(target=look) for _ in range(3)]
-    for looker in lookers:
-        looker.start()
+    listers = [threading.Thread(target=list_and_stat) for _ in range(3)]
+    for lister in listers:
+        lister.start()
     try:
         for step in range(often(150)):
             first, second = folder / f"a{step}", folder / f"b{step}"
@@ -463,12 +467,12 @@ def test_a_name_that_is_gone_stays_gone_whoever_lists_meanwhile(mount):
                 assert not second.exists()
     finally:
         over.set()
-        for looker in lookers:
-            looker.join()
+        for lister in listers:
+            lister.join()
 
 
 def test_times_are_kept_as_they_were_set(node):
-    """Each ns of them, before 1970 too; what nobody can set says when the file changed."""
+    """Times keep nanosecond precision, even before 1970. The ctime records each change."""
     times = (-1, -315619200_123456789)
     with mounted(node, properties=with_type("CACHE_THROUGH")) as mount:
         (mount.point / "f").write_bytes(b"x")
@@ -497,14 +501,14 @@ def test_times_are_kept_as_they_were_set(node):
 
 @pytest.mark.parametrize("options, write_type", [
     ([], "ASYNC_THROUGH"), (["no_passthrough"], "MUST_CACHE"), ([], "CACHE_THROUGH")])
-def test_an_open_file_tells_when_it_was_written(node, options, write_type):
-    """As git(1) notes it before it closes the file, to know later that nothing has changed."""
+def test_an_open_file_reports_its_final_mtime(node, options, write_type):
+    """git(1) records the mtime before it closes the file, to detect later changes."""
     with mounted(node, options=options, properties=with_type(write_type)) as mount:
         noted = {}
         for name in ("f", "with-a-time"):
             file = mount.point / name
             with open(file, "wb", buffering=0) as out:
-                if name != "f":  # which holds until somebody writes
+                if name != "f":  # an explicit time holds until the next write
                     os.utime(file, ns=(5, 5))
                     assert file.stat().st_mtime_ns == 5
                 for _ in range(2):
@@ -516,14 +520,14 @@ def test_an_open_file_tells_when_it_was_written(node, options, write_type):
         with open(mount.point / "f", "ab", buffering=0) as out:
             out.write(b"y")
             noted["f"] = os.fstat(out.fileno())
-        for pause in (0, 1.1):  # until the mount asks the master again
+        for pause in (0, 1.1):  # until the mount's cached attributes expire
             time.sleep(pause)
             for name, then in noted.items():
                 assert (mount.point / name).stat().st_mtime_ns == then.st_mtime_ns
             assert (mount.point / "f").stat().st_ctime_ns == noted["f"].st_ctime_ns
 
 
-def test_changes_of_a_removed_open_file_are_seen(mount):
+def test_attribute_changes_of_an_unlinked_open_file_are_visible(mount):
     file = mount.point / "f"
     file.write_bytes(b"x")
     with open(file, "rb") as reader:
@@ -534,10 +538,10 @@ def test_changes_of_a_removed_open_file_are_seen(mount):
         os.utime(reader.fileno(), ns=(7, -8))
         seen = os.fstat(reader.fileno())
         assert (seen.st_nlink, seen.st_atime_ns, seen.st_mtime_ns) == (0, 7, -8)
-        assert seen.st_mode & 0o777 == 0o711  # chown(2) takes the other bit away
+        assert seen.st_mode & 0o777 == 0o711  # chown(2) clears the set-user-ID bit
 
 
-def test_changes_of_an_open_file_that_others_took_away_go_to_that_file(node, mount):
+def test_attribute_changes_follow_an_open_file_that_another_client_removed_or_renamed(node, mount):
     with mounted(node, point="other") as other:
         for how, flags in itertools.product(("removed", "replaced", "moved"), (os.O_RDONLY, os.O_WRONLY)):
             name = f"{how}{flags}"

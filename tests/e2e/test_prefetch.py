@@ -1,4 +1,4 @@
-"""What a mount has fetched ahead of a reader that goes through a tree."""
+"""Prefetching by the mount for a reader that walks a tree."""
 
 import os
 import random
@@ -38,8 +38,8 @@ def metrics(port):
         return answer.read().decode()
 
 
-class Counted:
-    """A mount whose counters can be asked for."""
+class MountWithMetrics:
+    """A mount whose metrics can be queried."""
 
     def __init__(self, node, *properties):
         self.port, = free_ports(1)
@@ -64,54 +64,54 @@ class Counted:
         return pytest.fail(f"the mount has no metric {name}")
 
 
-def let_it_go_ahead(mount, seconds=5):
-    """Until something is open that was not read yet: on a busy machine the reader may be faster."""
+def wait_for_prefetch(mount, seconds=5):
+    """Wait until an unread file has been pre-opened. On a busy machine the reader may be faster."""
     end = time.monotonic() + seconds
     while mount.metric("AheadOpens") <= mount.metric("AheadOpensUsed") and time.monotonic() < end:
         time.sleep(0.01)
 
 
-def test_a_tree_read_in_order_is_fetched_ahead(make_node):
+def test_a_tree_read_in_order_is_prefetched(make_node):
     node = make_node().start()
     names = make_tree(node)
-    with Counted(node) as mount:
+    with MountWithMetrics(node) as mount:
         for folder, file in names:
             if folder > 0 and file == 0:
-                let_it_go_ahead(mount)
+                wait_for_prefetch(mount)
             assert mount.read(folder, file) == content(folder, file)
         assert len(names) / 4 < worker_metric(node, "LeasesForeseen") <= mount.metric("AheadFiles") <= len(names)
         assert 0 < mount.metric("AheadOpensUsed") <= mount.metric("AheadOpens") <= len(names)
-        # A master, a worker and a mount that have worked: as good a place as any to look at conf/.
+        # All three daemons have done some work, so check the metrics that conf/ refers to here.
         assert watched.missing(map(metrics, (node.web_port, node.worker_web_port, mount.port))) == {}
     total = sum(len(content(*name)) for name in names)
     wait_until(lambda: worker_metric(node, "BytesReadUfsAll") >= total, "all is counted")
-    assert worker_metric(node, "BytesReadUfsAll") == total  # nothing twice
+    assert worker_metric(node, "BytesReadUfsAll") == total  # nothing is read twice
 
 
 def test_a_shuffled_tree_is_fetched_before_it_is_read(make_node):
     node = make_node().start()
     names = make_tree(node)
     random.Random(5).shuffle(names)
-    with Counted(node) as mount:
+    with MountWithMetrics(node) as mount:
         for number, name in enumerate(names):
             if number == len(names) // 3:
-                wait_until(lambda: worker_metric(node, "UfsReads") > len(names) / 2, "most files are there")
+                wait_until(lambda: worker_metric(node, "UfsReads") > len(names) / 2, "most files are cached")
             assert mount.read(*name) == content(*name)
     total = sum(len(content(*name)) for name in names)
     wait_until(lambda: worker_metric(node, "BytesReadUfsAll") >= total, "all is counted")
-    assert worker_metric(node, "BytesReadUfsAll") == total  # nothing twice
+    assert worker_metric(node, "BytesReadUfsAll") == total  # nothing is read twice
 
 
-def test_nothing_is_fetched_ahead_when_it_is_switched_off(make_node):
+def test_nothing_is_prefetched_when_disabled(make_node):
     node = make_node().start()
     names = make_tree(node)
-    with Counted(node, "alluxd.fuse.ahead.files.max=0") as mount:
+    with MountWithMetrics(node, "alluxd.fuse.ahead.files.max=0") as mount:
         for name in names:
             assert mount.read(*name) == content(*name)
         assert mount.metric("AheadFiles") == 0
 
 
-def test_what_another_worker_got_since_a_listing_is_read_from_there(make_node):
+def test_a_file_cached_by_another_worker_after_a_listing_is_read_from_it(make_node):
     node = make_node().start()
     other = node.directory / "other"
     other.mkdir()
@@ -124,47 +124,49 @@ def test_what_another_worker_got_since_a_listing_is_read_from_there(make_node):
         second.wait_serving()
         with mounted(node) as mount:
             assert os.listdir(mount.point) == []
-            node.alluxio("fs", "mkdir", "/d")  # when that has ended, the mount is told of changes
+            node.alluxio("fs", "mkdir", "/d")  # once this returns, the mount receives invalidations
             (node.ufs / "f").write_bytes(content(1, 1))
             assert (mount.point / "f").stat().st_size == len(content(1, 1))
-            told = time.monotonic()
+            cached_at = time.monotonic()
             node.alluxio(f"-D{lease}", "fs", "checksum", "/f")
-            wait_until(lambda: "100%" in node.alluxio("fs", "ls", "/f").stdout, "the master knows who has it")
-            time.sleep(max(0, told + 1 - time.monotonic()))  # so long the mount believes that nobody does
+            wait_until(lambda: "100%" in node.alluxio("fs", "ls", "/f").stdout, "the master knows the replica")
+            # Until then the mount assumes no replica.
+            time.sleep(max(0, cached_at + 1 - time.monotonic()))
             assert (mount.point / "f").read_bytes() == content(1, 1)
         assert worker_metric(node, "UfsReads") == 0
     finally:
         second.stop()
 
 
-def test_a_tree_larger_than_the_cache_is_read_right_each_time(make_node):
+def test_a_tree_larger_than_the_cache_is_read_correctly_each_time(make_node):
     node = make_node({"alluxio.worker.ramdisk.size": "16MB"}).start()
-    names = make_tree(node)  # some 60 MB
-    with Counted(node) as mount:
+    names = make_tree(node)  # about 60 MB
+    with MountWithMetrics(node) as mount:
         for _ in range(3):
             for name in names:
                 assert mount.read(*name) == content(*name)
 
 
 @pytest.mark.sanitized
-def test_files_that_change_or_go_while_others_are_read(make_node):
+def test_files_change_or_disappear_while_others_are_read(make_node):
     node = make_node().start()
     names = make_tree(node)
-    with Counted(node) as mount:
+    with MountWithMetrics(node) as mount:
         for name in names[:100]:
             assert mount.read(*name) == content(*name)
-        let_it_go_ahead(mount)
+        wait_for_prefetch(mount)
         make_tree(node, version=1)
         gone = names[-1]
         (node.ufs / f"{gone[0]:02d}/{gone[1]:02d}").unlink()
-        for name in names[100:100 + often(150)]:  # as it was when it was fetched, or as it is: never a mixture
+        # Each read returns the prefetched version or the current one, never a mixture.
+        for name in names[100:100 + often(150)]:
             assert mount.read(*name) in (content(*name), content(*name, 1))
         with pytest.raises(OSError):
             mount.read(*gone)
 
 
 @pytest.mark.skipif(tuple(map(int, os.uname().release.split(".")[:2])) < (6, 2), reason="names expire since Linux 6.2")
-def test_the_kernel_remembers_old_files_until_they_change(make_node):
+def test_the_kernel_caches_old_files_until_they_change(make_node):
     def seen(name):
         try:
             status = (reader.point / name).stat()
@@ -172,14 +174,14 @@ def test_the_kernel_remembers_old_files_until_they_change(make_node):
         except FileNotFoundError:
             return None
 
-    def are_remembered():
+    def are_cached():
         for name in names:
             assert (reader.point / name).read_bytes() == b"old" and seen(name) == (3, 0o644)
-        time.sleep(1.1)  # more than what is known for a while alone
+        time.sleep(1.1)  # longer than the short cache timeout
         before = reader.metric("TotalCalls_count")
         return all(map(seen, names)) and reader.metric("TotalCalls_count") == before
 
-    def is_asked_for(name):
+    def stat_blocks(name):
         return subprocess.run(["timeout", "-s", "KILL", "0.5", "stat", reader.point / name], check=False,
                               stdout=subprocess.DEVNULL).returncode != 0
 
@@ -188,8 +190,8 @@ def test_the_kernel_remembers_old_files_until_they_change(make_node):
     for name in names:
         (node.ufs / name).write_bytes(b"old")
         (node.ufs / name).chmod(0o644)
-    with mounted(node, point="writer") as writer, Counted(node) as reader:
-        wait_until(are_remembered, "the kernel answers by itself")
+    with mounted(node, point="writer") as writer, MountWithMetrics(node) as reader:
+        wait_until(are_cached, "the kernel serves stat from its cache")
         (writer.point / "removed").unlink()
         (writer.point / "new").write_bytes(b"longer")
         (writer.point / "new").rename(writer.point / "replaced")
@@ -200,8 +202,8 @@ def test_the_kernel_remembers_old_files_until_they_change(make_node):
         assert seen("removed") is None and seen("replaced")[0] == 6
         assert [seen(name) for name in ("appended", "closed", "own")] == [(5, 0o644), (3, 0o600), (5, 0o644)]
         assert (reader.point / "replaced").read_bytes() == b"longer"
-        stop_process(node.master)  # one that is not heard may have given up on the mount
+        stop_process(node.master)  # an unreachable master may have stopped notifying the mount
         try:
-            wait_until(lambda: is_asked_for("missed"), "the kernel asks again")
+            wait_until(lambda: stat_blocks("missed"), "the kernel revalidates the name")
         finally:
             os.kill(node.master.pid, signal.SIGCONT)
