@@ -169,7 +169,7 @@ class Model:
         edit = self.calls[call.arg].arg
         if call.result != "ok" and edit[0] == "put":  # the old content went when it was opened
             yield {each: tree[each] for each in tree if each != path}, rest
-            yield {**tree, path: (opened[1], None, mode)}, rest  # and the empty file may stay (docs/status.md)
+            yield {**tree, path: (opened[1], None, mode)}, rest  # and the empty file may stay (docs/semantics.md)
         if call.result != "ok" and edit[0] in ("put", "new"):  # or what there was when the mount was killed
             data = client.text(edit[1], edit[2])
             half = self.contents.number(data[:len(data) // 2], self.keepers[call.client])
@@ -182,7 +182,7 @@ class Model:
             yield {**tree, path: (opened[1], new, mode)}, rest
         others = self.contents.data(content)
         if edit[0] in ("put", "new") and opened[2] is None and others and self.was_appended(others):
-            data = client.text(*edit[1:]) + others  # who has made a log has his lines first (docs/status.md)
+            data = client.text(*edit[1:]) + others  # who has made a log has his lines first (docs/semantics.md)
             yield {**tree, path: (opened[1], self.contents.number(data, self.keepers[call.client]), mode)}, rest
 
     def was_appended(self, data):
