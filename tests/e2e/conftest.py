@@ -37,13 +37,13 @@ LONGEST = ("test_hdfs", "test_faults", "test_partitions", "test_posix", "test_re
 # them. With "all" it runs every one, and so does pytest alone.
 FEWER = {
     "test_a_read_during_truncation_returns_no_zeros": 3,
-    "test_a_damaged_metastore_is_made_anew": 5,
+    "test_a_damaged_metastore_is_rebuilt": 5,
     "test_calls_are_answered_while_a_server_is_away": 3,
     "test_a_damaged_cache_file_is_fetched_again": 5,
     "test_a_signal_ends_whoever_waits_for_a_server": 3,
     "test_writing_to_an_unlinked_file_does_not_affect_its_old_name": 8,
     "test_a_ufs_file_that_changes_is_never_mixed": 8,
-    "test_fill_lays_the_field_of_all_messages_end_to_end": 4,
+    "test_fill_concatenates_the_field_of_all_messages": 4,
 }
 LOG_LINES = 30  # of each daemon, when a test fails
 REPORT_CHARACTERS = 8000

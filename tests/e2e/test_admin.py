@@ -1,5 +1,5 @@
-"""What an administrator does to masters: fsadmin journal, backups and starting from them, readJournal,
-formatMasters, and the commands of `alluxio raft` on three masters."""
+"""Administration of masters: fsadmin journal, backup and restore, readJournal, formatMasters, and
+the `alluxio raft` commands on three masters."""
 
 import gzip
 import itertools
@@ -30,7 +30,7 @@ def raft_address(node):
 
 
 def tree(node):
-    """All that `ls` says, without the spaces at the ends, and without the backups themselves."""
+    """Return the lines of `ls -R /`, without trailing spaces and without the backups."""
     return [line.rstrip() for line in node.alluxio("fs", "ls", "-R", "/").stdout.splitlines()
             if "/alluxio_backups" not in line]
 
@@ -41,7 +41,7 @@ def fill(node):
     for i in range(30):
         (node.ufs / "a/b" / f"f{i}").write_text("x" * i)
     node.alluxio("fs", "ls", "-R", "/")
-    # Else a slow test finds it in the under file system.
+    # With MUST_CACHE it is never persisted, so a slow run cannot find it in the UFS.
     node.alluxio("fs", "-Dalluxio.user.file.writetype.default=MUST_CACHE", "mkdir", "/only-here")
     node.alluxio("fs", "chmod", "700", "/only-here")
 
@@ -82,14 +82,14 @@ def test_the_journal_commands_print_what_alluxio_prints(master_node):
 
 
 def metrics(node):
-    """Gauges as numbers, counters and timers as their JSON."""
+    """Return gauges as numbers, and counters and timers as their JSON objects."""
     with urllib.request.urlopen(f"http://127.0.0.1:{node.web_port}/metrics/json/", timeout=10) as answer:
         page = json.load(answer)
     gauges = {name: gauge["value"] for name, gauge in page["gauges"].items()}
     return {**gauges, **page["counters"], **page["timers"]}
 
 
-def test_the_metrics_tell_how_the_journal_is(make_node):
+def test_journal_metrics(make_node):
     node = make_node({"alluxio.master.metastore": "HEAP"})  # ROCKS loads no checkpoint when it starts
     began_ms = time.time() * 1000
     node.format_master()
@@ -117,7 +117,7 @@ def test_the_metrics_tell_how_the_journal_is(make_node):
     assert after["Master.EmbeddedJournalSnapshotGenerateTimer"]["count"] == 1
     assert after["Master.EmbeddedJournalSnapshotGenerateTimer"]["max"] > 0
     assert after["Master.EmbeddedJournalSnapshotReplayTimer"]["count"] == 0
-    seconds, ms = divmod(wait_until(lambda: metrics(node)["Master.JournalLastCheckPointTime"], "it is told"), 1000)
+    seconds, ms = divmod(wait_until(lambda: metrics(node)["Master.JournalLastCheckPointTime"], "the checkpoint time is reported"), 1000)
     assert web_json(node.web_port, "master/webui_metrics")["journalLastCheckpointTime"] == time.strftime(
         f"%Y-%m-%dT%H:%M:%S.{ms:03}Z", time.gmtime(seconds))
     index = after["Master.EmbeddedJournalSnapshotLastIndex"]
@@ -142,10 +142,10 @@ def test_a_metric_warns_of_a_checkpoint_that_is_overdue(make_node, threshold, wa
     for i in range(20):
         node.alluxio("fs", "mkdir", f"/{i}")
     wait_until(lambda: "event=checkpoint_failed" in node.master.text(), "a checkpoint failed")
-    wait_until(lambda: metrics(node)["Master.JournalCheckpointWarn"] == warns, "the metric says so")
+    wait_until(lambda: metrics(node)["Master.JournalCheckpointWarn"] == warns, "the metric has the expected value")
 
 
-def test_a_new_journal_begins_with_a_backup(master_node):
+def test_a_new_journal_is_restored_from_a_backup(master_node):
     node = master_node
     fill(node)
     node.alluxio("fs", "setTtl", "/only-here", "1000d")
@@ -170,7 +170,7 @@ def test_a_new_journal_begins_with_a_backup(master_node):
 
     node.format_master()
     node.start_master("-i", local)
-    wait_until(lambda: metrics(node)["Master.LastBackupRestoreCount"] == len(before) + 1, "all are counted")
+    wait_until(lambda: metrics(node)["Master.LastBackupRestoreCount"] == len(before) + 1, "all restored entries are counted")
     figures = metrics(node)
     assert figures["Master.LastBackupRestoreTimeMs"] != -1 == figures["Master.LastBackupEntriesCount"]
     after = tree(node)
@@ -178,14 +178,14 @@ def test_a_new_journal_begins_with_a_backup(master_node):
                                                             if "f7" not in line]
     assert [line.split()[3] for line in after if "f7" in line] == ["13"]
     node.alluxio("fs", "mkdir", "/later")
-    node.master.kill()  # what was restored is in the journal, checkpoint or not
+    node.master.kill()  # the restored state is in the journal, even without a checkpoint
 
     node.start_master("-i", uri)
     assert "event=backup_not_restored" in node.master.text()
     assert len(tree(node)) == len(before) + 1  # /later
 
 
-def test_a_backup_that_is_not_whole_changes_nothing(master_node):
+def test_a_corrupt_backup_is_not_restored(master_node):
     node = master_node
     fill(node)
     uri = backup(node)
@@ -215,7 +215,8 @@ def test_a_stopped_journal_is_read_as_json(master_node):
     inodes = {line["inode"]["path"]: line["inode"] for line in lines if "inode" in line}
     assert inodes["/a/b/f7"]["length_bytes"] == 7
     assert inodes["/only-here"]["mode"] == "0700" and "/afterwards" not in inodes
-    changes = [line for line in lines if "create_inodes" in line.get("command", {})]  # the master makes others itself
+    # The master also writes commands of its own.
+    changes = [line for line in lines if "create_inodes" in line.get("command", {})]
     assert changes[-1]["command"]["create_inodes"]["inodes"][0]["name"] == "afterwards"
 
     last = changes[-1]["index"]
@@ -255,9 +256,9 @@ def test_a_journal_with_a_damaged_checkpoint_is_read_from_the_one_before(master_
 
 
 def another_value(name, kind, value):
-    """A valid one that is not much larger; None where only people know one."""
+    """Return a different valid value that is not much larger, or None if none can be derived."""
     if name == "alluxio.worker.block.heartbeat.interval":
-        return "200ms"  # how soon the worker hears of the next change
+        return "200ms"  # bounds the delay until the worker sees the next update
     if kind == "bool":
         return "false" if value == "true" else "true"
     if kind.startswith("enum("):
@@ -268,7 +269,7 @@ def another_value(name, kind, value):
 
 
 def change_everything_under_load(node, folder, update):
-    """No call fails while each property that may change gets another value and then its own again."""
+    """Change and restore every dynamic property under load. No call may fail."""
     table = (ROOT / "src/common/conf/properties.tsv").read_text(encoding="utf-8").splitlines()
     rows = [line.split("\t") for line in table if not line.startswith("#")]
     values = dict(line.split("=", 1) for line in node.alluxio("getConf", "--master").stdout.splitlines())
@@ -295,13 +296,13 @@ def change_everything_under_load(node, folder, update):
         workers = [pool.submit(work, number) for number in range(2)]
         try:
             for pairs in (other[::2], other[1::2], own[::2], own[1::2]):
-                code, said = update(*pairs)
-                assert (code, said.splitlines()[0]) == (0, f"Updated {len(pairs)} configs")
-                assert ("\nalluxio.worker.network.keepalive.time takes effect with the next start of workers\n" in said
+                code, output = update(*pairs)
+                assert (code, output.splitlines()[0]) == (0, f"Updated {len(pairs)} configs")
+                assert ("\nalluxio.worker.network.keepalive.time takes effect with the next start of workers\n" in output
                         ) == any(one.startswith("alluxio.worker.network.keepalive.time=") for one in pairs)
                 before = len(made)
                 wait_until(lambda before=before: len(made) > before + 20 or any(one.done() for one in workers),
-                           "files are made")
+                           "more files are created")
         finally:
             ended.set()
         for worker in workers:
@@ -310,13 +311,13 @@ def change_everything_under_load(node, folder, update):
     assert len(files) == 2
     for kept in files:
         wait_until(lambda kept=kept: "alluxio.worker.network.keepalive.time=30sec\n" in kept.read_text(),
-                   f"{kept} has it for the next start")
+                   f"{kept} stores the value for the next start")
     assert 'keepalive.time value="30sec" needs_restart_of="workers"' in (node.directory / "worker.log").read_text()
 
 
 @needs_fuse
 def follow_path_defaults(node, point):
-    """The cluster's write type is MUST_CACHE."""
+    """Check that per-path defaults apply. The cluster's write type must be MUST_CACHE."""
     numbers = itertools.count()
 
     def add(path, *pairs):
@@ -336,7 +337,7 @@ def follow_path_defaults(node, point):
     assert add("/own", "file.writetype.default=through", "file.create.ttl=1h", "file.replication.max=2") == ""
     assert add("/own/sub", "file.writetype.default=MUST_CACHE", "block.size.bytes.default=2MB", "app.id=a") == \
         "Only Alluxio's Java clients may heed alluxio.user.app.id for a path\n"
-    wait_until(lambda: written("own/sub")["blockSizeBytes"] == 2 << 20, "the mount knows of it")
+    wait_until(lambda: written("own/sub")["blockSizeBytes"] == 2 << 20, "the mount applies the path defaults")
     node.alluxio("fs", "touch", "/own/touched")
     node.alluxio("fs", "distributedCp", "/after", "/own/copied")
     for file, persisted in ((written("own"), True), (status("/own/touched"), True), (status("/own/copied"), True),
@@ -347,10 +348,10 @@ def follow_path_defaults(node, point):
     cold = written("own")["path"]
     assert node.alluxio("fs", "cat", cold).stdout == "x" and status(cold)["inAlluxioPercentage"] == 0
     node.alluxio("fsadmin", "pathConf", "remove", "-R", "/own")
-    wait_until(lambda: not written("own")["persisted"], "the mount knows that it is taken back")
+    wait_until(lambda: not written("own")["persisted"], "the mount drops the path defaults")
 
 
-def test_properties_change_while_all_runs_and_stay_so(make_node):
+def test_properties_are_updated_at_run_time_and_survive_a_restart(make_node):
     node = make_node({"alluxio.conf.dynamic.update.enabled": "true"})
     node.start()
 
@@ -358,31 +359,31 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
         done = node.alluxio("fsadmin", "updateConf", *pairs, check=False)
         return done.returncode, done.stdout
 
-    def stays_here(name):
+    def is_unpersisted(name):
         return "persistenceState=NOT_PERSISTED" in node.alluxio("fs", "stat", f"/{name}").stdout
 
     with mounted(node) as mount:
         (mount.point / "before").write_text("x")
-        assert not stays_here("before")
-        # A worker hears of the second change long before its next heartbeat is due.
+        assert not is_unpersisted("before")
+        # The worker sees the second update long before its next heartbeat is due.
         assert update("alluxio.worker.block.heartbeat.interval=1h")[0] == 0
-        wait_until(lambda: 'value="1h"' in (node.directory / "worker.log").read_text(), "the worker has it")
+        wait_until(lambda: 'value="1h"' in (node.directory / "worker.log").read_text(), "the worker logs the update")
         assert update("alluxio.user.file.writetype.default=MUST_CACHE",
                       "alluxio.worker.block.heartbeat.interval=300ms") == (0, "Updated 2 configs\n")
         for log in ("fuse-mnt.log", "worker.log"):
             wait_until(lambda log=log: "key=alluxio.worker.block.heartbeat.interval value=\"300ms\""
-                       in (node.directory / log).read_text(), f"{log} tells of it")
+                       in (node.directory / log).read_text(), f"{log} shows the update")
         (mount.point / "after").write_text("x")
-        assert stays_here("after")
-        # Also where it is the first thing that a program does.
+        assert is_unpersisted("after")
+        # The update also applies to a program's very first operation.
         node.alluxio("fs", "touch", "/first")
         node.alluxio("fs", "distributedCp", "/after", "/copied")
-        assert stays_here("first") and stays_here("copied")
+        assert is_unpersisted("first") and is_unpersisted("copied")
         follow_path_defaults(node, mount.point)
         change_everything_under_load(node, mount.point, update)
-    code, said = update("alluxio.user.file.writetype.default=NO", "alluxio.user.file.wrong=1")
+    code, output = update("alluxio.user.file.writetype.default=NO", "alluxio.user.file.wrong=1")
     assert code == 255
-    assert said.startswith("Failed to update the following keys: ") and "not one of MUST_CACHE" in said
+    assert output.startswith("Failed to update the following keys: ") and "not one of MUST_CACHE" in output
     node.master.kill()
     node.start_master()
     assert "MUST_CACHE" in node.alluxio("getConf", "--master", "alluxio.user.file.writetype.default").stdout
@@ -402,8 +403,8 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
                           ("alluxio.master.daily.backup.time=25:99", "from 00:00 to 23:59"),
                           ("alluxio.master.backup.directory=${nope}", "${nope} is not defined")):
         checked = node.alluxio("validateConf", f"-D{wrong}", check=False)
-        for code, said in (update(wrong), (checked.returncode, checked.stdout)):
-            assert code == 255 and f"{wrong}: " in said and reason in said
+        for code, output in (update(wrong), (checked.returncode, checked.stdout)):
+            assert code == 255 and f"{wrong}: " in output and reason in output
     none = "alluxio.user.file.writetype.default=NONE"
     for done in (node.alluxio("fsadmin", "pathConf", "add", "--property", none, "/", check=False),
                  node.alluxio("fs", f"-D{none}", "touch", "/nowhere", check=False),
@@ -414,9 +415,9 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
 
 
 @needs_fuse
-def test_to_wait_for_news_is_not_slow(master_node):
+def test_the_invalidation_long_poll_is_not_logged_as_slow(master_node):
     with mounted(master_node, properties=["alluxio.user.logging.threshold=50ms"]) as mount:
-        time.sleep(0.5)  # the master holds each question for 200 ms
+        time.sleep(0.5)  # the master holds each long poll for 200 ms
         assert "WatchChanges ms=" not in mount.daemon.text()
 
 
@@ -424,12 +425,12 @@ def test_the_doctor_names_servers_that_are_configured_differently(master_node):
     master_node.format_worker()
     master_node.start_worker("-Dalluxio.locality.order=rack,node")
     wait_until(lambda: "key: alluxio.locality.order\n" in master_node.alluxio("fsadmin", "doctor").stdout,
-               "the master has compared the worker")
-    said = master_node.alluxio("fsadmin", "doctor").stdout
-    assert said.startswith("Server-side configuration errors (those properties are required to be identical): \n")
-    assert re.search(r"    value: rack,node \(127\.0\.0\.1:\d+\)\n", said)
-    assert re.search(r"    value: node,rack \(127\.0\.0\.1:\d+\)\n", said)
-    assert said.endswith("All worker storage paths are in working state.\n")
+               "the master has checked the worker's configuration")
+    output = master_node.alluxio("fsadmin", "doctor").stdout
+    assert output.startswith("Server-side configuration errors (those properties are required to be identical): \n")
+    assert re.search(r"    value: rack,node \(127\.0\.0\.1:\d+\)\n", output)
+    assert re.search(r"    value: node,rack \(127\.0\.0\.1:\d+\)\n", output)
+    assert output.endswith("All worker storage paths are in working state.\n")
     overview = web_json(master_node.web_port, "master/webui_overview")
     assert [overview[f"configCheck{field}"] for field in ("Status", "ErrorNum", "WarnNum")] == ["FAILED", 1, 0]
     [error] = overview["configCheckErrors"]["SERVER"]
@@ -448,19 +449,19 @@ def test_the_doctor_knows_that_workers_follow_an_update(make_node):
     node.alluxio("fsadmin", "updateConf", f"{key}=2min")
     assert status() == "PASSED" and key not in node.alluxio("fsadmin", "doctor").stdout
     node.worker.stop()
-    node.start_worker(f"-D{key}=3min")  # which hides the update
-    wait_until(lambda: status() == "FAILED", "the master has compared the worker")
+    node.start_worker(f"-D{key}=3min")  # overrides the update
+    wait_until(lambda: status() == "FAILED", "the master has checked the worker's configuration")
 
 
 def test_format_masters_goes_to_every_host(make_node, monkeypatch):
-    """With an ssh that only tells what it was asked for."""
+    """Uses a fake ssh that only records its arguments."""
     node = make_node()
     programs = node.directory / "programs"
     programs.mkdir()
     (programs / "ssh").write_text(f'#!/bin/sh\nprintf "%s\\n" "$*" >>{node.directory}/asked\n')
     (programs / "ssh").chmod(0o755)
     monkeypatch.setenv("PATH", f"{programs}:{os.environ['PATH']}")
-    assert "Success" in node.run("alluxio", "formatMasters").stdout  # this host alone
+    assert "Success" in node.run("alluxio", "formatMasters").stdout  # only this host
     (node.conf / "masters").write_text("# comment\nmaster-1\n\nlocalhost\nmaster-2 # another\n")
     assert node.run("alluxio", "formatMasters").stdout.count("Success") == 1
     asked = (node.directory / "asked").read_text().splitlines()
@@ -487,15 +488,15 @@ def as_user(name):
     return f"-Dalluxio.security.login.username={name}"
 
 
-def test_only_superusers_change_the_masters(master_node):
+def test_only_superusers_administer_masters(master_node):
     address = raft_address(master_node)
     for change in CHANGES:
         done = master_node.alluxio(*[word.format(address) for word in change], as_user("nobody"),
                                    check=False)
-        said = done.stdout + done.stderr
-        assert done.returncode != 0, (change, said)
-        assert "user=nobody is not a super user" in said and "must not be stopped" not in said, (change, said)
-        assert f"the master's own user, {SUPERUSER}, or a member of the group supergroup" in said
+        output = done.stdout + done.stderr
+        assert done.returncode != 0, (change, output)
+        assert "user=nobody is not a super user" in output and "must not be stopped" not in output, (change, output)
+        assert f"the master's own user, {SUPERUSER}, or a member of the group supergroup" in output
     assert master_node.alluxio("raft", "info", as_user("nobody")).returncode == 0
     master_node.alluxio("fsadmin", "journal", "quorum", "info", "-domain", "MASTER",
                         as_user("nobody"))
@@ -506,7 +507,7 @@ def test_only_superusers_change_the_masters(master_node):
     ("alluxio.security.authorization.permission.supergroup", "nogroup"),
     ("alluxio.security.authorization.permission.enabled", "false"),
     ("alluxio.security.authentication.type", "NOSASL")])
-def test_others_change_the_masters_where_they_may(make_node, property, value):
+def test_other_users_administer_masters_if_configured(make_node, property, value):
     node = make_node({property: value})
     node.format_master()
     node.start_master()
@@ -522,7 +523,7 @@ def masters(make_node):
 
 
 class Shell:
-    """`alluxio raft`: the exit code, and its JSON."""
+    """Runs `alluxio raft`. A call returns the exit code and the parsed JSON output."""
 
     def __init__(self, masters):
         self.node = masters.node
@@ -535,13 +536,13 @@ class Shell:
         return self("info")[1]["leader"]
 
     def member(self, master):
-        for member in self("info")[1].get("members", []):  # none when nobody answers in time
+        for member in self("info")[1].get("members", []):  # empty if no master replies in time
             if member["address"] == raft_address(master):
                 return member
         return None
 
 
-def test_the_raft_shell_moves_the_leadership(masters):
+def test_raft_commands_transfer_leadership(masters):
     raft = Shell(masters)
     wait_until(lambda: raft("info")[0] == 0 and
                {member["lag"] for member in raft("info")[1]["members"]} == {0}, "all are up to date")
@@ -563,20 +564,20 @@ def test_the_raft_shell_moves_the_leadership(masters):
     leader = masters.wait_for_leader()
     one, other = masters.standbys()
     assert raft("pause", raft_address(one))[0] == 0
-    for next_one in (other, leader):  # else nobody might lead once one more is lost
+    for next_one in (other, leader):  # refused: one more failure could leave no leader
         code, answer = raft("pause", raft_address(next_one))
         assert code == 4 and "alluxio raft resume" in answer["message"]
     assert raft("pause", raft_address(other), "--force")[0] == 0
     assert raft("info")[0] == 2 and raft.member(other)["electionsPaused"]
     leader.master.kill()
-    wait_until(lambda: raft("info")[0] == 3, "nobody leads")
+    wait_until(lambda: raft("info")[0] == 3, "there is no leader")
     assert raft("resume", raft_address(other))[0] == 0
     assert masters.wait_for_leader() is other  # the first one is still paused
     assert raft("info")[0] == raft("snapshot")[0] == 2
     other.master.kill()
-    for silent in (leader, other):  # each with what was said of itself, though all are on one host
+    for silent in (leader, other):  # each member has its own error, although all share one host
         wait_until(lambda: f"{silent.master_address}:" in (raft.member(silent) or {}).get("error", ""),
-                   "it is named")
+                   "the error names the master")
 
 
 CLOCK = """
@@ -595,10 +596,10 @@ int clock_gettime(clockid_t id, struct timespec *out)
 
 
 @pytest.mark.skipif("ALLUXD_SANITIZED" in os.environ, reason="a sanitizer must be loaded first")
-def test_a_clock_that_is_off_is_told(masters, tmp_path):
+def test_clock_skew_is_reported(masters, tmp_path):
     raft = Shell(masters)
-    wait_until(lambda: raft("info")[0] == 0, "all are well")
-    # Two answers that take their time, 3 s at most, make as much of nothing.
+    wait_until(lambda: raft("info")[0] == 0, "all masters are healthy")
+    # Two slow replies (3 s at most) can cause that much apparent skew.
     assert all(abs(member["clockAheadMs"]) < 4000 for member in raft("info")[1]["members"])
     (tmp_path / "clock.c").write_text(CLOCK)
     subprocess.run(["cc", "-shared", "-fPIC", "-o", tmp_path / "clock.so", tmp_path / "clock.c"],
@@ -606,7 +607,7 @@ def test_a_clock_that_is_off_is_told(masters, tmp_path):
     ahead, other = masters.standbys()
     ahead.master.stop()
     ahead.start_master(environment={**os.environ, "LD_PRELOAD": str(tmp_path / "clock.so")})
-    wait_until(lambda: (raft.member(ahead) or {}).get("role") == "FOLLOWER", "it is back")
+    wait_until(lambda: (raft.member(ahead) or {}).get("role") == "FOLLOWER", "the master has rejoined")
     code, info = raft("info")
     assert code == 2
     for member in info["members"]:
@@ -616,13 +617,13 @@ def test_a_clock_that_is_off_is_told(masters, tmp_path):
              if "its clock is" in line]
     assert len(lines) == 1 and lines[0].startswith(raft_address(ahead))
     assert lines[0].endswith(" s ahead of the others')")
-    other.master.stop()  # of two that differ nobody can say which is right
+    other.master.stop()  # with two clocks that differ, neither is known to be right
     code, info = raft("info")
     assert sorted(round(member["clockAheadMs"] / 10000) for member in info["members"]
                   if "clockAheadMs" in member) == [-360, 360]
 
 
-def test_wrong_usage_is_told_as_json(make_node):
+def test_usage_errors_are_reported_as_json(make_node):
     node = make_node()
     for arguments in (["what"], ["transfer"], ["info", "x"], ["info", "--what"], ["transfer", "a", "1"], [],
                       ["peer", "setPriority", "-addressPriority", "a|1", "-addressPriority", "b|2"]):
@@ -640,40 +641,40 @@ def test_the_highest_priority_leads(masters):
     raft = Shell(masters)
     standby = masters.standbys()[0]
     assert raft("peer", "setPriority", "-addressPriority", f"{raft_address(standby)}|7")[0] == 0
-    wait_until(lambda: raft.leader() == raft_address(standby), "the leadership follows")
+    wait_until(lambda: raft.leader() == raft_address(standby), "the master with the highest priority leads")
     assert raft.member(standby)["priority"] == 7
     other = masters.standbys()[0]
     code, answer = raft("elect", "-address", raft_address(other))
     assert code == 0 and "priorities of all masters were reset to 1" in answer["message"]
-    assert raft.member(standby)["priority"] == 1  # else the leadership would go back
+    assert raft.member(standby)["priority"] == 1  # otherwise the leadership would move back
 
     leader = masters.wait_for_leader()
-    away = masters.standbys()[0]
+    down = masters.standbys()[0]
     assert raft("set-priority", raft_address(leader), "7")[0] == 0
-    away.master.kill()
-    wait_until(lambda: not raft.member(away)["reachable"], "it is missed")
-    assert raft("transfer", raft_address(away))[0] == 4
+    down.master.kill()
+    wait_until(lambda: not raft.member(down)["reachable"], "the master is reported unreachable")
+    assert raft("transfer", raft_address(down))[0] == 4
     assert raft("transfer", "nobody:1")[0] == 255
-    assert raft.member(leader)["priority"] == 7  # what is refused changes nothing
+    assert raft.member(leader)["priority"] == 7  # a refused command changes nothing
 
 
-def test_masters_leave_and_come(masters):
+def test_masters_are_removed_and_added(masters):
     raft = Shell(masters)
     one, other = masters.standbys()
-    wait_until(lambda: raft("info")[0] == 0, "all are well")
+    wait_until(lambda: raft("info")[0] == 0, "all masters are healthy")
     code, answer = raft("remove", raft_address(masters.wait_for_leader()))
     assert code == 4 and "alluxio raft transfer" in answer["message"]
     one.master.kill()
-    code, answer = raft("remove", raft_address(other))  # before the leader misses the first
+    code, answer = raft("remove", raft_address(other))  # before the leader notices the failure
     assert code == 4 and "no majority" in answer["message"]
     assert raft("remove", raft_address(masters.wait_for_leader()))[0] == 4
     assert raft("remove", raft_address(one))[0] == 0
     assert raft("info")[1]["voters"] == 2
     one.format_master()
     one.start_master()
-    # Configured masters join by themselves, soon.
-    wait_until(lambda: raft("promote", raft_address(one))[0] == 0, "it has a vote again")
-    assert raft("add", raft_address(one))[0] == 255  # it is there
+    # A configured master soon joins on its own.
+    wait_until(lambda: raft("promote", raft_address(one))[0] == 0, "the master is a voter again")
+    assert raft("add", raft_address(one))[0] == 255  # already a member
 
     assert raft("remove", raft_address(one))[0] == 0
     one.master.stop()
@@ -684,18 +685,18 @@ def test_masters_leave_and_come(masters):
     one.format_master()
     one.start_master()
     code, answer = raft("add", raft_address(one))
-    # It may have joined by itself meanwhile: it is configured.
+    # It is configured, so it may have joined on its own by now.
     assert (code == 0 and "has a vote" in answer["message"]) or "is already a member" in answer["message"]
-    wait_until(lambda: raft("info")[0] == 0, "all are well")
+    wait_until(lambda: raft("info")[0] == 0, "all masters are healthy")
     code, taken = raft("snapshot")
     assert code == 0 and len(taken) == 3 and all(each["checkpointBytes"] > 0 for each in taken)
     code, taken = raft("snapshot", "create", "-peerId", raft_address(one).replace(":", "_"))
     assert code == 0 and [each["address"] for each in taken] == [raft_address(one)]
-    wait_until(lambda: raft("info")[0] == 0, "all are well")
+    wait_until(lambda: raft("info")[0] == 0, "all masters are healthy")
 
 
 @pytest.mark.sanitized
-def test_a_standby_takes_the_backup_and_all_masters_begin_with_it(masters):
+def test_a_standby_takes_the_backup_and_all_masters_restore_it(masters):
     node = masters.node
     fill(node)
     before = tree(node)
@@ -716,7 +717,7 @@ def test_a_standby_takes_the_backup_and_all_masters_begin_with_it(masters):
     assert tree(node) == before
 
 
-def test_one_backup_a_day_whoever_leads(make_node):
+def test_the_daily_backup_is_taken_once_across_leader_changes(make_node):
     time_of_day = time.strftime("%H:%M", time.gmtime(time.time() - 12 * 3600))
     masters = Masters(make_node, properties={"alluxio.master.daily.backup.enabled": "true",
                                              "alluxio.master.daily.backup.time": time_of_day})
@@ -724,23 +725,23 @@ def test_one_backup_a_day_whoever_leads(make_node):
     folder.write_text("in the way")
     masters.start(worker=False)
 
-    def said():
+    def output():
         return "".join(each.master.text() for each in masters.masters)
 
-    wait_until(lambda: re.search("event=daily_backup_failed .*alluxio_backups.* action=retry", said()),
-               "it says why")
+    wait_until(lambda: re.search("event=daily_backup_failed .*alluxio_backups.* action=retry", output()),
+               "the failure is logged")
     folder.unlink()
-    for each in masters.masters:  # else the next try is minutes away
+    for each in masters.masters:  # otherwise the next retry is minutes away
         each.master.kill()
     for each in masters.masters:
         each.start_master(wait=False)
-    taken = wait_until(lambda: list(folder.glob("alluxio-backup-*")), "one is taken")
+    taken = wait_until(lambda: list(folder.glob("alluxio-backup-*")), "a backup is taken")
     masters.wait_for_leader().master.kill()
-    wait_until(lambda: "event=daily_backup_exists " in said(), "the next leader looks first")
+    wait_until(lambda: "event=daily_backup_exists " in output(), "the next leader finds the existing backup")
     assert list(folder.iterdir()) == taken
 
 
-def test_a_standby_takes_the_backup_whoever_masters_log_in_as(make_node):
+def test_a_standby_takes_the_backup_regardless_of_the_login_user(make_node):
     masters = Masters(make_node, properties={**PATIENT, "alluxio.security.login.username": "nobody"})
     masters.start(worker=False)
     assert "not a super user" in masters.node.alluxio("fsadmin", "backup", check=False).stdout
@@ -748,28 +749,28 @@ def test_a_standby_takes_the_backup_whoever_masters_log_in_as(make_node):
     assert "event=backup_taken" not in masters.wait_for_leader().master.text()
 
 
-def test_backups_go_on_after_one_during_which_the_leadership_moved(masters):
-    silent, heir, leader = masters.masters  # in the order in which they are asked to take it
+def test_backups_work_after_a_leader_change_during_a_backup(masters):
+    silent, successor, leader = masters.masters  # the order in which they are asked for a backup
     raft = Shell(masters)
-    wait_until(lambda: raft("info")[0] == 0, "all are well")
+    wait_until(lambda: raft("info")[0] == 0, "all masters are healthy")
     assert raft("transfer", raft_address(leader))[0] == 0
-    wait_until(lambda: masters.leads(leader) and raft("info")[0] == 0, "it serves, and hears all")
-    stop_process(silent.master)  # each of the two waits for it, and then for the other
-    for each in (leader, heir):
+    wait_until(lambda: masters.leads(leader) and raft("info")[0] == 0, "the new leader serves and reaches all masters")
+    stop_process(silent.master)  # each leader waits for this master first, then for the other one
+    for each in (leader, successor):
         channel = Channel(each.master_address)
         channel.call("MetaMasterClientService", "Backup",
                      options=meta_master_pb2.BackupPOptions(runAsync=True))
         if each is leader:
             channel.call("JournalMasterClientService", "TransferLeadership",
                          serverAddress=common_pb2.NetAddress(
-                             host="127.0.0.1", rpcPort=heir.properties[RAFT_PORT]))
-            wait_until(lambda: masters.leads(heir), "the heir leads")
+                             host="127.0.0.1", rpcPort=successor.properties[RAFT_PORT]))
+            wait_until(lambda: masters.leads(successor), "the successor leads")
     silent.master.kill()
     wait_until(lambda: masters.node.alluxio("fsadmin", "backup", check=False).returncode == 0,
                "a backup is taken")
 
 
-def test_a_master_that_was_alone_goes_by_its_new_name(make_node):
+def test_a_single_master_joins_a_cluster_under_a_new_name(make_node):
     masters = Masters(make_node, properties=PATIENT)
     first, *others = masters.masters
     alone = ("-Dalluxio.master.hostname=localhost", "-Dalluxio.master.rpc.addresses=",
@@ -782,19 +783,19 @@ def test_a_master_that_was_alone_goes_by_its_new_name(make_node):
         master.format_master()
         master.start_master()
     raft = Shell(masters)
-    wait_until(lambda: raft("info")[0] == 0, "all three are members, by their names")
+    wait_until(lambda: raft("info")[0] == 0, "all three are members under their configured names")
     assert raft("transfer", raft_address(first))[0] == 0
     assert raft("stepdown")[0] == 0 and raft.leader() != raft_address(first)
 
     first.master.stop()
     first.format_master()  # as after the loss of its disk
     first.start_master()
-    wait_until(lambda: raft("info")[0] == 0, "it is up to date")
-    wait_until(lambda: raft("transfer", raft_address(first))[0] == 0, "it can lead as before")
+    wait_until(lambda: raft("info")[0] == 0, "the master is up to date")
+    wait_until(lambda: raft("transfer", raft_address(first))[0] == 0, "the master can lead again")
 
 
-def test_a_master_of_another_cluster_serves_nobody(masters):
-    """It ran a master of its own, and then got the others' configuration without being formatted."""
+def test_a_master_of_another_cluster_does_not_serve(masters):
+    """The master ran standalone, then got the cluster's configuration without being formatted."""
     raft = Shell(masters)
     masters.node.alluxio("fs", "mkdir", "/ours")
     cluster = raft("info")[1]["clusterId"]
@@ -805,9 +806,9 @@ def test_a_master_of_another_cluster_serves_nobody(masters):
     stray.start_master(*alone)
     stray.master.stop()
     masters.wait_for_leader()
-    for _ in range(2):  # it knows it after a restart, too
+    for _ in range(2):  # the role survives a restart
         stray.start_master()
-        wait_until(lambda: (raft.member(stray) or {}).get("role") == "FOREIGN", "it has given way")
+        wait_until(lambda: (raft.member(stray) or {}).get("role") == "FOREIGN", "the master reports itself as foreign")
         code, info = raft("info")
         member = raft.member(stray)
         assert code == 2 and member["role"] == "FOREIGN", member
@@ -822,11 +823,11 @@ def test_a_master_of_another_cluster_serves_nobody(masters):
         stray.master.stop()
     stray.format_master()
     stray.start_master()
-    wait_until(lambda: raft("info")[0] == 0, "it has joined the others")
+    wait_until(lambda: raft("info")[0] == 0, "the master has joined the cluster")
 
 
-def test_a_leader_that_cannot_serve_says_why_and_gives_way(masters):
-    """Only one of them has the backup that all shall begin with."""
+def test_a_leader_that_cannot_serve_reports_why_and_steps_down(masters):
+    """Only one master has the backup that all are configured to restore."""
     masters.node.alluxio("fs", "mkdir", "/only-here")
     uri = backup(masters.node, str(masters.node.directory), "--local")
     missing = masters.node.directory / "missing"
@@ -837,7 +838,7 @@ def test_a_leader_that_cannot_serve_says_why_and_gives_way(masters):
         master.start_master("-i", str(missing), wait=False)
     raft = Shell(masters)
     wait_until(lambda: any(str(missing) in member.get("stateError", "")
-                           for member in raft("info")[1].get("members", [])), "the leader says why")
+                           for member in raft("info")[1].get("members", [])), "the leader reports the error")
     last = masters.masters[-1]
     last.master.stop()
     last.start_master("-i", uri, wait=False)
@@ -846,7 +847,7 @@ def test_a_leader_that_cannot_serve_says_why_and_gives_way(masters):
 
 
 def test_a_cluster_that_has_a_leader_is_not_rescued(masters):
-    """The stale master would take the place of those that went on without it."""
+    """Otherwise the stale master would replace the masters that continued without it."""
     raft = Shell(masters)
     stale = masters.masters[2]
     stale.master.stop()
@@ -854,16 +855,16 @@ def test_a_cluster_that_has_a_leader_is_not_rescued(masters):
     masters.node.alluxio("fs", "mkdir", "/later")
     leader = raft.leader()
     for force in ((), ("--force",)):
-        told = stale.alluxio("raft", "rescue", *force, "--json", check=False)
-        answer = json.loads(told.stdout)
-        assert told.returncode != 0 and not answer["done"], answer
+        result = stale.alluxio("raft", "rescue", *force, "--json", check=False)
+        answer = json.loads(result.stdout)
+        assert result.returncode != 0 and not answer["done"], answer
         assert f"{leader} leads" in answer["message"], answer
     stale.start_master()
-    wait_until(lambda: raft("info")[0] == 0, "it follows as before")
+    wait_until(lambda: raft("info")[0] == 0, "the master is a follower again")
     assert tree(masters.node)[0].endswith("/later")
 
 
-def test_what_is_left_of_a_cluster_goes_on_alone(masters):
+def test_rescue_turns_the_surviving_master_into_a_cluster(masters):
     raft = Shell(masters)
     fill(masters.node)
     before = tree(masters.node)
@@ -873,26 +874,26 @@ def test_what_is_left_of_a_cluster_goes_on_alone(masters):
     wait_until(lambda: raft("info")[0] == 3, "no leader is left")
     survivor.master.stop()
 
-    told = survivor.alluxio("raft", "rescue", check=False)
-    assert told.returncode == 4 and "Nothing was changed" in told.stdout
-    told = survivor.alluxio("raft", "rescue", "--json", check=False)
-    answer = json.loads(told.stdout)
-    assert told.returncode == 4 and "Nothing was changed" in answer["message"]
+    result = survivor.alluxio("raft", "rescue", check=False)
+    assert result.returncode == 4 and "Nothing was changed" in result.stdout
+    result = survivor.alluxio("raft", "rescue", "--json", check=False)
+    answer = json.loads(result.stdout)
+    assert result.returncode == 4 and "Nothing was changed" in answer["message"]
     assert answer["entry"] > 5 and answer["term"] > 0 and not answer["done"]
     answer = json.loads(survivor.alluxio("raft", "rescue", "--force", "--json").stdout)
     assert answer["done"] and "only one of its cluster" in answer["message"]
     survivor.start_master()
     masters.wait_for_leader()
     assert tree(masters.node) == before
-    for master in lost:  # not lost at all: they would be a majority
+    for master in lost:  # they come back, and would form a majority
         master.start_master()
     wait_until(lambda: all((raft.member(master) or {}).get("role") == "FOREIGN" for master in lost),
-               "they have given way")
+               "both report themselves as foreign")
     assert raft("info")[0] == 2 and raft.leader() == raft_address(survivor)
     assert tree(masters.node) == before
     for master in lost:
         master.master.stop()
         master.format_master()
         master.start_master()
-        wait_until(lambda: raft("promote", raft_address(master))[0] == 0, "it has a vote again")
-    wait_until(lambda: raft("info")[0] == 0, "all are well")
+        wait_until(lambda: raft("promote", raft_address(master))[0] == 0, "the master is a voter again")
+    wait_until(lambda: raft("info")[0] == 0, "all masters are healthy")

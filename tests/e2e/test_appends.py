@@ -1,4 +1,4 @@
-"""Appending to files, whose old content is not copied for it: nothing of that may show."""
+"""Appends do not copy the file's existing data. Applications must not see a difference."""
 
 import errno
 import itertools
@@ -19,7 +19,7 @@ pytestmark = needs_fuse
 
 MIB = 1 << 20
 LONG = 5 * MIB + 1234
-ALWAYS_ASK = ["attr_timeout=0", "entry_timeout=0"]
+NO_KERNEL_CACHE = ["attr_timeout=0", "entry_timeout=0"]
 
 
 @pytest.fixture(params=["ASYNC_THROUGH", "CACHE_THROUGH"])
@@ -32,34 +32,34 @@ def append(path, data):
         out.write(data)
 
 
-def test_appended_data_are_there_for_all(typed_node):
+def test_appended_data_is_visible_on_all_mounts(typed_node):
     node = typed_node
     rng = random.Random(1)
     content = bytearray(rng.randbytes(LONG))
-    with mounted(node, options=ALWAYS_ASK) as one, mounted(node, point="two", options=ALWAYS_ASK) as two:
+    with mounted(node, options=NO_KERNEL_CACHE) as one, mounted(node, point="two", options=NO_KERNEL_CACHE) as two:
         points = [one.point, two.point]
         (one.point / "log").write_bytes(content)
         with open(two.point / "log", "rb", buffering=0) as old:
             assert old.read(10) == content[:10]
-            for turn in range(often(20)):
+            for step in range(often(20)):
                 line = rng.randbytes(rng.choice([1, 100, 100000]))
-                append(points[turn % 2] / "log", line)
+                append(points[step % 2] / "log", line)
                 content += line
-                assert (points[turn // 2 % 2] / "log").read_bytes() == content
+                assert (points[step // 2 % 2] / "log").read_bytes() == content
             old.seek(0)
             assert old.read()[:LONG] == content[:LONG]
         node.worker.kill()
         node.start_worker()
         append(one.point / "log", b"end")
         assert (two.point / "log").read_bytes() == content + b"end"
-        wait_until(lambda: worker_metric(node, "CapacityUsed") < len(content) + MIB, "the older ones are gone")
+        wait_until(lambda: worker_metric(node, "CapacityUsed") < len(content) + MIB, "the older versions are freed")
 
 
 def test_a_file_that_was_appended_to_can_be_changed_anywhere(typed_node):
     """Also while it is open, by the same descriptor or through a mapping."""
     node = typed_node
     rng = random.Random(2)
-    with mounted(node, options=ALWAYS_ASK) as mount:
+    with mounted(node, options=NO_KERNEL_CACHE) as mount:
         path = mount.point / "f"
         content = bytearray(rng.randbytes(LONG))
         path.write_bytes(content)
@@ -85,7 +85,7 @@ def test_a_file_that_was_appended_to_can_be_changed_anywhere(typed_node):
             assert path.read_bytes() == content
 
 
-def test_what_was_appended_to_a_removed_file_can_be_read(node):
+def test_an_unlinked_file_is_readable_after_an_append(node):
     content = os.urandom(LONG)
     with mounted(node) as mount:
         path = mount.point / "f"
@@ -98,11 +98,11 @@ def test_what_was_appended_to_a_removed_file_can_be_read(node):
             assert os.pread(file.fileno(), LONG + 9, 0) == b"begin" + content[5:] + b"end"
 
 
-def test_an_appender_that_dies_leaves_what_was_synced(node):
+def test_synced_data_survives_a_killed_appender(node):
     content = os.urandom(LONG)
     (node.ufs / "a").write_bytes(b"another")
     (node.ufs / "b").write_bytes(b"of the same time")
-    with mounted(node, options=ALWAYS_ASK) as mount:
+    with mounted(node, options=NO_KERNEL_CACHE) as mount:
         assert sorted(os.listdir(mount.point)) == ["a", "b"]
         (mount.point / "f").write_bytes(content)
         with mounted(node, point="two") as other:
@@ -141,7 +141,7 @@ def test_an_appender_that_dies_leaves_what_was_synced(node):
 
 @contextmanager
 def mounts_of_all_types(node):
-    """The last one is without a worker."""
+    """Yield a mount point for each write type, and a last one without a local worker."""
     with ExitStack() as stack:
         yield [stack.enter_context(mounted(node, point=f"m{i}", properties=[
             f"alluxio.user.file.writetype.default={kind}", *properties])).point
@@ -150,7 +150,7 @@ def mounts_of_all_types(node):
                 ("CACHE_THROUGH", "alluxio.user.short.circuit.enabled=false")])]
 
 
-def test_lines_follow_a_log_that_others_append_to_and_move(node):
+def test_appends_follow_a_log_that_another_mount_appends_to_and_renames(node):
     with mounts_of_all_types(node) as points:
         for number, (point, moved) in enumerate(itertools.product(points, ("old/log.1", "new/log"))):
             mine, others = point / str(number), points[number % 3] / str(number)
@@ -166,12 +166,13 @@ def test_lines_follow_a_log_that_others_append_to_and_move(node):
                 else:
                     (others / "old/log").rename(others / moved)
                     (others / "old/log").write_bytes(b"next")
-                (mine / moved).stat()  # what the mount knows of it by that name is to end
+                # Caches attributes under the new name; close must invalidate them.
+                (mine / moved).stat()
             assert (mine / moved).read_bytes() == (others / moved).read_bytes() == b"0 others mine "
 
 
-def test_who_makes_a_log_that_others_move_loses_nothing(node):
-    """Though they have appended to it, or its old name is used again on his own mount."""
+def test_a_new_log_loses_nothing_when_another_mount_renames_it(node):
+    """Even if the other mount has appended to it, or the writer's mount reuses the old name."""
     with mounted(node) as one, mounted(node, point="two") as two:
         for name in ("appended", "made", "renamed"):
             mine, others = one.point / name, two.point / name
@@ -191,15 +192,15 @@ def test_who_makes_a_log_that_others_move_loses_nothing(node):
             assert name == "appended" or others.read_bytes() == b"next"
 
 
-def test_who_has_a_file_open_never_gets_at_the_one_that_has_its_old_path(node):
-    def stored(name):
+def test_a_descriptor_never_affects_a_new_file_at_its_old_path(node):
+    def create_in_ufs(name):
         (node.ufs / name).mkdir()
         (node.ufs / name / "log").write_bytes(b"old ")
         return one.point / name, two.point / name
 
     with mounted(node) as one, mounted(node, point="two", properties=[
             "alluxio.user.file.writetype.default=THROUGH"]) as two:
-        mine, others = stored("uncached")
+        mine, others = create_in_ufs("uncached")
         with open(mine / "log", "a+b", buffering=0) as log:
             (others / "log").rename(others / "log.1")
             (others / "log").write_bytes(b"next")
@@ -207,14 +208,15 @@ def test_who_has_a_file_open_never_gets_at_the_one_that_has_its_old_path(node):
             log.write(b"mine")
         assert (others / "log.1").read_bytes() == b"old mine"
 
-        mine, others = stored("empty")
+        mine, others = create_in_ufs("empty")
         with open(mine / "new", "ab", buffering=0):
             (others / "new").rename(others / "new.1")
             append(others / "new.1", b"others")
             (others / "new").write_bytes(b"next")
         assert (others / "new.1").read_bytes() == b"others"
 
-        mine, others = stored("unheard")  # the second move is told by a path that his mount does not know
+        # The second rename is reported under a path that the writer's mount does not know.
+        mine, others = create_in_ufs("unheard")
         (others / "job").mkdir()
         with open(mine / "job/out", "wb", buffering=0) as out:
             out.write(b"one ")
@@ -225,7 +227,7 @@ def test_who_has_a_file_open_never_gets_at_the_one_that_has_its_old_path(node):
             out.write(b"two ")
         assert (others / "done/out.1").read_bytes() == b"one two "
 
-        mine, others = stored("mode")
+        mine, others = create_in_ufs("mode")
         with open(mine / "log", "r+b", buffering=0) as log:
             others.rename(f"{others}.1")
             others.mkdir()
@@ -233,7 +235,7 @@ def test_who_has_a_file_open_never_gets_at_the_one_that_has_its_old_path(node):
             os.fchmod(log.fileno(), 0o400)
         assert [os.stat(f"{each}/log").st_mode & 0o200 for each in (f"{others}.1", others)] == [0, 0o200]
 
-        mine, others = stored("times")
+        mine, others = create_in_ufs("times")
         with open(others / "new", "wb", buffering=0) as out:
             out.write(b"one")
             os.fsync(out.fileno())
@@ -245,14 +247,14 @@ def test_who_has_a_file_open_never_gets_at_the_one_that_has_its_old_path(node):
             os.utime(log.fileno(), (1000, 1000))
         assert [(mine / name).stat().st_mtime == 1000 for name in ("new.1", "log", "new")] == [True, True, False]
 
-        mine, others = stored("emptied")
+        mine, others = create_in_ufs("emptied")
         with open(mine / "log", "ab", buffering=0) as log:
             append(others / "log", b"others")
             log.truncate(0)
             log.write(b"mine")
         assert (others / "log").read_bytes() == b"mine"
 
-        mine, others = stored("removed")
+        mine, others = create_in_ufs("removed")
         with pytest.raises(OSError), open(mine / "new", "w+b", buffering=0) as out:
             out.write(b"one")
             (others / "new").unlink()
@@ -260,8 +262,8 @@ def test_who_has_a_file_open_never_gets_at_the_one_that_has_its_old_path(node):
         assert not others.exists()
 
 
-def test_what_the_store_has_of_a_file_that_was_empty_is_kept(node):
-    """Nothing is read of it, so no worker finds out."""
+def test_an_append_keeps_ufs_data_of_a_file_known_as_empty(node):
+    """Nothing is read from an empty file, so no worker detects the change in the UFS."""
     with mounts_of_all_types(node) as points:
         for number, point in enumerate(points):
             (node.ufs / str(number)).touch()
@@ -271,36 +273,37 @@ def test_what_the_store_has_of_a_file_that_was_empty_is_kept(node):
             assert (point / str(number)).read_bytes() == b"store mount"
 
 
-def test_what_is_synced_is_kept_when_others_append(node):
-    """Whichever of two mounts writes, or closes the file, first."""
+def test_synced_data_is_kept_when_another_mount_appends(node):
+    """Regardless of which mount writes or closes the file first."""
     with mounts_of_all_types(node) as points:
         for i, (one, two) in enumerate(itertools.permutations(points, 2)):
             name, begin = f"log{i}", [b"", b"0\n", bytes(2 * MIB) + b"\n"][i * 7 // 5 % 3]
             (one / name).write_bytes(begin)
             files = [os.open(point / name, os.O_WRONLY | os.O_APPEND) for point in (one, two)]
-            for who in (0, 1) if i % 2 else (1, 0):
-                os.write(files[who], b"%d\n" % (who + 1))
+            for writer in (0, 1) if i % 2 else (1, 0):
+                os.write(files[writer], b"%d\n" % (writer + 1))
                 if i % 3:
-                    os.fsync(files[who])
+                    os.fsync(files[writer])
             for number in files:
                 os.fsync(number)
                 os.close(number)
-            # Without a worker, close(2) waits for other descriptors of the process, even by another mount.
+            # Without a local worker, close(2) waits for the process's other descriptors, even those
+            # on another mount.
             right = {begin + lines for lines in (b"1\n2\n", b"2\n1\n")}
             wait_until(lambda name=name, right=right: {(point / name).read_bytes() for point in points} <= right,
-                       f"{name} has all lines, by {one} and {two}")
+                       f"{name} has all lines written through {one} and {two}")
 
 
-def test_a_new_log_belongs_to_all_from_its_first_line(node):
-    """Nobody waits for the one who made it, and still writes it."""
+def test_a_new_log_accepts_appends_while_its_creator_writes(node):
+    """Appenders do not wait for the creator to close the file."""
     with mounts_of_all_types(node) as points:
         for i, (one, two) in enumerate(itertools.permutations(points, 2)):
             name, how = f"new{i}", [os.O_WRONLY | os.O_APPEND, os.O_RDWR | os.O_APPEND, os.O_WRONLY][i % 3]
             if how == os.O_WRONLY and one == points[-1]:
-                how |= os.O_APPEND  # what is sent in order, as it is written, cannot be joined with anything
+                how |= os.O_APPEND  # data that is streamed as it is written cannot be merged
             made = os.open(one / name, os.O_CREAT | how)
             os.write(made, b"1\n")
-            wait_until((two / name).exists, "the other mount sees it")
+            wait_until((two / name).exists, "the other mount sees the file")
             if i % 2:
                 os.utime(two / name)
             append(two / name, b"2\n")
@@ -309,24 +312,24 @@ def test_a_new_log_belongs_to_all_from_its_first_line(node):
             os.close(made)
             right = b"2\n4\n1\n3\n" if how & os.O_APPEND else b"1\n3\n2\n4\n"
             wait_until(lambda name=name, right=right: {(point / name).read_bytes() for point in points} == {right},
-                       f"{name} has all lines, by {one} and {two}")
+                       f"{name} has all lines written through {one} and {two}")
 
 
-def test_who_writes_an_old_log_anew_loses_nothing_to_those_who_append(node):
-    """They wait for his end."""
+def test_rewriting_a_log_loses_nothing_to_concurrent_appends(node):
+    """Appenders wait until the rewriter closes the file."""
     with mounted(node) as one, mounted(node, point="two") as two, ThreadPoolExecutor(1) as pool:
         (one.point / "log").write_bytes(b"old\n")
         number = os.open(one.point / "log", os.O_WRONLY | os.O_TRUNC)
         os.write(number, b"1\n")
         appended = pool.submit(append, two.point / "log", b"2\n")
-        wait([appended], timeout=0.5)  # it waits longer than that
+        wait([appended], timeout=0.5)  # the append blocks for longer than this
         os.write(number, b"3\n")
         os.close(number)
         appended.result()
         for mount in (one, two):
             wait_until(lambda mount=mount: (mount.point / "log").read_bytes() in (b"1\n3\n2\n", b"1\n2\n3\n"),
                        "all lines are there")
-        # So does who opened the file while it was made, and writes in its middle.
+        # So does a writer that opened the file during its creation and writes in the middle.
         number = os.open(one.point / "new", os.O_CREAT | os.O_WRONLY)
         middle = os.open(two.point / "new", os.O_RDWR)
         os.close(number)
@@ -340,8 +343,8 @@ def test_who_writes_an_old_log_anew_loses_nothing_to_those_who_append(node):
         assert (one.point / "new").read_bytes() == b"aMew"
 
 
-def test_what_is_appended_while_another_writes_the_log_anew_is_kept(node):
-    """He may take hours. Who waits for him is told after 10 s, and goes on."""
+def test_appends_during_a_long_rewrite_are_kept(node):
+    """A rewrite may take hours. A waiting appender gets EBUSY after 10 s and can continue."""
     with mounted(node) as one, mounted(node, point="two") as two, ThreadPoolExecutor(3) as pool:
         left = os.open(one.point / "left", os.O_CREAT | os.O_WRONLY)
         (one.point / "synced").write_bytes(b"old\n")
@@ -349,19 +352,19 @@ def test_what_is_appended_while_another_writes_the_log_anew_is_kept(node):
         synced, closed = (os.open(two.point / name, os.O_WRONLY | os.O_APPEND) for name in ("synced", "closed"))
         for number in (synced, closed):
             os.write(number, b"1\n")
-        anew = [os.open(one.point / name, os.O_WRONLY | os.O_TRUNC) for name in ("synced", "closed")]
-        for number in anew:
+        rewriters = [os.open(one.point / name, os.O_WRONLY | os.O_TRUNC) for name in ("synced", "closed")]
+        for number in rewriters:
             os.write(number, b"anew\n")
         taken = pool.submit(os.open, two.point / "left", os.O_WRONLY | os.O_TRUNC)
         for waiting in (pool.submit(os.fsync, synced), pool.submit(os.close, closed)):
             assert waiting.exception().errno == errno.EBUSY
         os.write(synced, b"2\n")
         with suppress(OSError):
-            os.close(left)  # its name is another's by now
+            os.close(left)  # the name belongs to another file by now
         os.write(taken.result(), b"new\n")
         appended = pool.submit(append, one.point / "left", b"3\n")
-        wait([appended], timeout=0.5)  # it waits for the end of who has taken the file over
-        for number in (*anew, taken.result()):
+        wait([appended], timeout=0.5)  # waits for the writer that took the file over
+        for number in (*rewriters, taken.result()):
             os.close(number)
         os.fsync(synced)
         os.write(synced, b"3\n")
@@ -374,7 +377,8 @@ def test_what_is_appended_while_another_writes_the_log_anew_is_kept(node):
 
 
 def open_log(path):
-    """Others replace it all the time, so the kernel may not find it in two tries (docs/status.md)."""
+    """Open for appending. Retry on ESTALE: other mounts keep replacing the file, so both of the
+    kernel's lookups may be stale (docs/status.md)."""
     while True:
         try:
             return os.open(path, os.O_WRONLY | os.O_APPEND)
@@ -384,13 +388,13 @@ def open_log(path):
 
 
 def test_several_mounts_write_one_log(node):
-    """Some keep it open, others open it for each line."""
+    """Some writers keep the file open, others reopen it for each line."""
     count = often(30)
 
-    def write(who, point):
-        number, lines = -1, [b"%d.%d.%s\n" % (who, i, b"x" * (i * 977 % 5000)) for i in range(count)]
+    def write(writer, point):
+        number, lines = -1, [b"%d.%d.%s\n" % (writer, i, b"x" * (i * 977 % 5000)) for i in range(count)]
         for i, line in enumerate(lines):
-            if number >= 0 and i % (who + 1) == 0:
+            if number >= 0 and i % (writer + 1) == 0:
                 os.close(number)
                 number = -1
             if number < 0:
@@ -404,20 +408,20 @@ def test_several_mounts_write_one_log(node):
     with mounts_of_all_types(node) as points, ThreadPoolExecutor(len(points)) as pool:
         begin = os.urandom(50000) + b"\n"
         (points[0] / "log").write_bytes(begin)
-        told = list(pool.map(write, range(len(points)), points))
-        size = len(begin) + sum(len(line) for lines in told for line in lines)
+        written_lines = list(pool.map(write, range(len(points)), points))
+        size = len(begin) + sum(len(line) for lines in written_lines for line in lines)
         for point in points:
             wait_until(lambda point=point: (point / "log").stat().st_size == size, "all lines are there")
             seen = (point / "log").read_bytes()
             assert seen[:len(begin)] == begin
             lines = seen[len(begin):].splitlines(keepends=True)
-            for who, mine in enumerate(told):
-                assert [line for line in lines if line.startswith(b"%d." % who)] == mine
-            assert len(lines) == sum(map(len, told))
+            for writer, mine in enumerate(written_lines):
+                assert [line for line in lines if line.startswith(b"%d." % writer)] == mine
+            assert len(lines) == sum(map(len, written_lines))
 
 
-def test_who_writes_elsewhere_is_told_by_fsync(node):
-    """Nothing says where that belongs in what another client made of the file."""
+def test_a_conflicting_overwrite_fails_in_fsync(node):
+    """A write that is not an append cannot be merged into another client's version."""
     with mounted(node) as one, mounted(node, point="two") as two:
         (one.point / "f").write_bytes(b"old")
         number = os.open(one.point / "f", os.O_WRONLY)
@@ -449,7 +453,7 @@ def test_nothing_is_appended_to_another_file(node, change):
             assert change == "remove" or (mount.point / "f").read_bytes() == b"another"
 
 
-def test_nothing_is_joined_with_a_file_that_came_from_the_store_at_the_same_time(node):
+def test_a_rewrite_is_not_merged_into_another_file_loaded_at_the_same_time(node):
     (node.ufs / "a").write_bytes(b"another")
     (node.ufs / "b").write_bytes(b"old")
     with mounted(node) as one, mounted(node, point="two") as two:
@@ -465,21 +469,21 @@ def test_nothing_is_joined_with_a_file_that_came_from_the_store_at_the_same_time
 
 
 def positions(pid):
-    """Where the open files of a process stand."""
+    """Return the fdinfo of all of a process's descriptors, which includes their offsets."""
     try:
         return "".join(info.read_text(encoding="ascii") for info in Path(f"/proc/{pid}/fdinfo").iterdir())
     except OSError:
-        return ""  # one was closed just now
+        return ""  # a descriptor was just closed
 
 
 def follow(path, size):
-    """tail -f, which has read as many bytes."""
+    """Start tail -f and wait until it has reached offset `size`."""
     tail = subprocess.Popen(["tail", "-n0", "-s0.1", "-f", path], stdout=subprocess.PIPE)
     wait_until(lambda: f"pos:\t{size}\n" in positions(tail.pid), "tail is at the end")
     return tail
 
 
-def end(tails):
+def stop_tails(tails):
     for tail in tails:
         tail.kill()
         tail.wait()
@@ -493,15 +497,17 @@ def test_tail_follows_what_is_appended(node, options):
         points = [here.point, there.point]
         for name, size in (("small", 10), ("long", LONG)):
             (here.point / name).write_bytes(b"-" * size + b"\n")
-            for point in points:  # then the kernel has all of a small one, and the mount holds nothing
+            # A small file is then fully in the page cache, and the mount holds nothing.
+            for point in points:
                 (point / name).read_bytes()
             tails = [follow(point / name, size + 1) for point in points]
             for line in (b"one\n", b"two\n"):
                 append(here.point / name, line)
                 for tail in tails:
                     assert tail.stdout.readline() == line
-            end(tails)
-        # One that was still written when tail(1) began. In passthrough the writer's own mount shows no more of it.
+            stop_tails(tails)
+        # A file that was still being written when tail(1) started. With passthrough, the writer's
+        # own mount does not show later appends.
         with open(here.point / "begun", "wb", buffering=0) as log:
             log.write(b"-\n")
             tails = [follow(point / "begun", 2) for point in points]
@@ -509,14 +515,15 @@ def test_tail_follows_what_is_appended(node, options):
             append(here.point / "begun", line)
             for tail in tails if options else tails[1:]:
                 assert tail.stdout.readline() == line
-        end(tails)
+        stop_tails(tails)
 
 
-def test_tail_follows_a_long_log_that_only_the_store_gets(node):
-    """No cache file grows then, so it must not be read in passthrough."""
+def test_tail_follows_a_long_log_with_write_type_through(node):
+    """No cache file grows in this mode, so the log must not be read with passthrough."""
     with mounted(node, properties=["alluxio.user.file.writetype.default=THROUGH"]) as mount:
         log = mount.point / "log"
-        for begin, appended in ((b"-" * LONG, b"-"), (b"-" * LONG + b"\n", b"")):  # either makes it seem one
+        # Either makes the file look like a log.
+        for begin, appended in ((b"-" * LONG, b"-"), (b"-" * LONG + b"\n", b"")):
             log.write_bytes(begin)
             append(log, appended)
             assert len(log.read_bytes()) == LONG + 1
@@ -524,4 +531,4 @@ def test_tail_follows_a_long_log_that_only_the_store_gets(node):
             for line in (b"one\n", b"two\n"):
                 append(log, line)
                 assert tail.stdout.readline() == line
-            end([tail])
+            stop_tails([tail])

@@ -1,5 +1,6 @@
-"""The audit log: what is said of each operation. The expected lines are those of Alluxio 2.9.3 for the same calls,
-except that a removed file's rights are told, too, and that who may not remove is not said to be allowed to."""
+"""The audit log entry of each operation. The expected lines are those of Alluxio 2.9.3 for the same
+calls, with two exceptions: a removed file's permissions are logged, and a denied removal is not
+logged as allowed."""
 
 import os
 import re
@@ -18,7 +19,7 @@ LINE = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3} INFO AUDIT_LOG - succee
 ENABLED = "alluxio.master.audit.logging.enabled"
 
 
-def test_each_operation_is_a_line(make_node):
+def test_each_operation_logs_one_line(make_node):
     node = make_node({ENABLED: "true", "alluxio.conf.dynamic.update.enabled": "true"})
     node.format_master()
     node.start_master()
@@ -81,7 +82,7 @@ def test_each_operation_is_a_line(make_node):
     node.alluxio("fsadmin", "backup", "/saved", "-Dalluxio.security.login.username=nobody", check=False)
     node.alluxio("fsadmin", "backup", "/saved")
     node.alluxio("fsadmin", "journal", "checkpoint")
-    node.master.stop()  # writes what waits
+    node.master.stop()  # flushes the queued lines
     assert entries()[len(expected):] == [
         (f"false false nobody updateConf {ENABLED}=false null", "null"),
         (f"false true {me} updateConf aws.secretKey=****** null", "null"),
@@ -92,27 +93,27 @@ def test_each_operation_is_a_line(make_node):
         ("false false nobody backup null null", "null"),
         (f"true true {me} backup /saved null", "null"),
         (f"true true {me} checkpoint null null", "null")]
-    said = (node.directory / "master.log").read_text()
-    assert f'command=updateConf subject="{ENABLED}=false" detail="" user={me} code=OK' in said and "hush" not in said
+    output = (node.directory / "master.log").read_text()
+    assert f'command=updateConf subject="{ENABLED}=false" detail="" user={me} code=OK' in output and "hush" not in output
 
 
-def test_the_page_says_that_lines_are_lost(make_node):
+def test_the_web_ui_reports_lost_audit_lines(make_node):
     node = make_node({ENABLED: "true"})
     (node.work / "logs" / "master_audit.log").mkdir(parents=True)
     node.format_master()
     node.start_master()
     node.alluxio("fs", "mkdir", "/d")
     wait_until(lambda: "log lines are being dropped" in str(web_json(node.web_port, "master/webui_overview")["problems"]),
-               "it is a problem")
+               "the web UI lists the problem")
 
 
-def test_the_next_leader_writes_it_from_its_first_call_on(make_node):
+def test_a_new_leader_audits_from_its_first_call(make_node):
     masters = Masters(make_node, properties={"alluxio.conf.dynamic.update.enabled": "true"}).start(worker=False)
     first = masters.wait_for_leader()
     masters.channel().call("MetaMasterConfigurationService", "UpdateConfiguration", properties={ENABLED: "true"})
     first.master.stop()  # hands the leadership over
     leader = masters.wait_for_leader()
-    said = leader.master.text()
-    assert "event=audit_log on" in said[:said.rindex("event=serving_as_leader")]
+    output = leader.master.text()
+    assert "event=audit_log on" in output[:output.rindex("event=serving_as_leader")]
     for master in masters.masters:
-        master.master.kill()  # one that is stopped looks for a successor
+        master.master.kill()  # a graceful stop would look for a successor

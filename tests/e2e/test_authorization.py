@@ -78,7 +78,7 @@ def test_exactly_the_methods_for_servers_refuse_a_user(cluster):
     assert "/alluxd.worker.WorkerControl/PersistFile" in refused
 
 
-def test_a_worker_of_an_ordinary_user_stops_and_names_the_remedy(master_node):
+def test_a_worker_run_by_an_ordinary_user_exits_with_a_hint(master_node):
     master_node.format_worker()
     worker = master_node.start_worker(f"-Dalluxio.security.login.username={USER}", wait=False)
     wait_until(lambda: not worker.running(), "the worker stops")
@@ -105,7 +105,7 @@ def test_a_worker_may_run_as_another_superuser(make_node, tmp_path, properties):
     assert (node.ufs / "f").read_bytes() == DATA
 
 
-def test_an_id_reveals_nothing_of_a_closed_directory(cluster):
+def test_an_id_reveals_nothing_about_an_inaccessible_directory(cluster):
     info, user = cluster.admin.status("/dir/secret"), cluster.as_user
     cluster.admin.fs("CreateDirectory", path="/dir/secret.d")
     directory = cluster.admin.status("/dir/secret.d").fileId
@@ -147,7 +147,7 @@ def test_only_a_writer_extends_or_completes_a_file(cluster):
     assert not info.completed and not info.blockIds
 
 
-def test_calls_on_blocks_need_the_right_to_the_file(cluster):
+def test_block_calls_need_permission_on_the_file(cluster):
     def worker(method, **fields):
         return cluster.worker_as_user.call("BlockWorker", method, **fields)
 

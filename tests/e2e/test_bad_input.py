@@ -1,5 +1,5 @@
-"""What a user gets wrong ends at once with one line that names the cause and the mend, and an exit
-code that is not 0."""
+"""A user error makes the program exit at once with a nonzero code and one line that names the cause
+and the fix."""
 
 import os
 import signal
@@ -18,8 +18,8 @@ ORDINARY = {"alluxio-master": [], "alluxio-worker": [], "alluxio-fuse": ["mount"
             "alluxio": ["fs", "ls", "/"]}
 
 
-def complaint(done):
-    """The one line that a failed program ends with; lines of the log are not it."""
+def error_line(done):
+    """Return the single error line of a failed program, ignoring log lines."""
     assert done.returncode not in (0, -signal.SIGABRT, -signal.SIGSEGV), done
     lines = [line for line in (done.stdout + done.stderr).splitlines() if " event=" not in line]
     assert len(lines) == 1, done
@@ -27,11 +27,11 @@ def complaint(done):
 
 
 def refused(node, program, *arguments):
-    return complaint(node.run(program, *arguments, check=False))
+    return error_line(node.run(program, *arguments, check=False))
 
 
 def validate(node):
-    """Runs validateConf. The result's stdout lacks the first line, which names the site file."""
+    """Run validateConf. The result's stdout lacks the first line, which names the site file."""
     done = node.run("alluxio", "validateConf", check=False)
     first, done.stdout = done.stdout.split("\n", 1)
     assert first == f"Site file: {node.conf}/alluxio-site.properties"
@@ -96,9 +96,10 @@ class TestEveryProgram:
 
 
 def test_unknown_property_of_the_site_file(make_node):
-    """Alluxio takes it, since a site file outlives releases; so it is told, and validateConf fails."""
+    """Alluxio accepts it, since site files outlive releases. So the master only logs it, but
+    validateConf fails."""
     node = make_node({"alluxio.worker.rpc.prot": "1", "my.own.key": "1"})
-    line = complaint(validate(node))
+    line = error_line(validate(node))
     assert "alluxio-site.properties" in line
     assert "alluxio.worker.rpc.prot" in line and "alluxio.worker.rpc.port" in line
     node.format_master()
@@ -107,7 +108,7 @@ def test_unknown_property_of_the_site_file(make_node):
     assert validate(make_node()).stdout == "Configuration is valid.\n"
 
 
-WITHOUT_EFFECT = {  # key: (value, how the reason begins, the program that it is for)
+WITHOUT_EFFECT = {  # key: (value, start of the reason, programs that log it)
     "alluxio.master.audit.logging.queue.capacity": ("5", "unless alluxio.master.audit.logging.enabled=true", "master"),
     "alluxio.master.journal.gc.period": ("2min", "the journal is never stored in", "master"),
     "alluxio.master.metastore.dir": ("/rocks", "unless alluxio.master.metastore.inode=ROCKS", "master"),
@@ -121,12 +122,12 @@ WITHOUT_EFFECT = {  # key: (value, how the reason begins, the program that it is
 
 @needs_fuse
 def test_properties_without_effect(make_node):
-    """A site file of Alluxio's serves as it is; but it is told, to each program, what does nothing."""
+    """An Alluxio site file works unchanged, but each program logs its ineffective properties."""
     node = make_node({key: value for key, (value, *_) in WITHOUT_EFFECT.items()})
-    *told, verdict = validate(node).stdout.splitlines()
+    *warnings, verdict = validate(node).stdout.splitlines()
     assert verdict == "Configuration is valid."
-    assert len(told) == len(WITHOUT_EFFECT)
-    for line, (key, (value, reason, _)) in zip(told, WITHOUT_EFFECT.items()):
+    assert len(warnings) == len(WITHOUT_EFFECT)
+    for line, (key, (value, reason, _)) in zip(warnings, WITHOUT_EFFECT.items()):
         colon = "" if reason.startswith("unless ") else ":"
         assert line.startswith(f"{key}={value} has no effect here{colon} {reason}")
     node.start()
@@ -157,13 +158,13 @@ ELECTION = "alluxio.master.embedded.journal.election.timeout"
     ({"alluxio.master.rpc.port": "1", "alluxio.master.web.port": "1"}, "are both 1"),
     ({"alluxd.master.mount.allowed.prefixes": "s3://"}, '"s3://" is not a prefix'),
 ])
-def test_validate_conf_says_what_the_master_says(make_node, properties, named):
+def test_validate_conf_reports_the_same_errors_as_the_master(make_node, properties, named):
     node = make_node()
     own = f"127.0.0.1:{node.properties['alluxio.master.embedded.journal.port']}"
     node.properties.update({key: value.replace("OWN", own) for key, value in properties.items()})
     node.write_conf()
     done = validate(node)
-    line = done.stdout.splitlines()[0]  # the worker may have an objection of its own
+    line = done.stdout.splitlines()[0]  # a worker error may follow
     assert done.returncode != 0 and named in line
     assert line == refused(node, "alluxio-master")
 
@@ -177,9 +178,9 @@ def test_validate_conf_says_what_the_master_says(make_node, properties, named):
     ("alluxio-worker", "alluxd.worker.lease.socket", "relative"),
     ("alluxio-fuse", "alluxio.fuse.mount.options", "nosuch"),
 ])
-def test_validate_conf_says_what_workers_and_mounts_say(make_node, program, key, value):
+def test_validate_conf_reports_the_same_errors_as_workers_and_mounts(make_node, program, key, value):
     node = make_node({key: value})
-    assert complaint(validate(node)) == refused(node, program, *ORDINARY[program])
+    assert error_line(validate(node)) == refused(node, program, *ORDINARY[program])
 
 
 @needs_fuse
@@ -192,7 +193,7 @@ def test_no_mount_starts_with_an_unknown_auth_policy(node, tmp_path):
     assert done.returncode != 0 and line in done.stdout
 
 
-def test_validate_conf_says_that_there_is_no_site_file(tmp_path):
+def test_validate_conf_reports_a_missing_site_file(tmp_path):
     done = subprocess.run([binaries() / "alluxio", "-C", tmp_path, "validateConf"], text=True,
                           capture_output=True, timeout=DEADLINE_S, check=False)
     assert done.stdout.startswith(f"Site file: none found in {tmp_path}\n")
@@ -250,15 +251,15 @@ def test_a_group_that_does_not_exist(make_node):
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="becomes an ordinary user")
-def test_tier_directory_of_somebody_else(make_node):
+def test_tier_directory_of_another_user(make_node):
     node = make_node()
     os.chmod(node.directory, 0o755)
     done = subprocess.run(["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups",
                            str(binaries() / "alluxio-worker"), "-C", str(node.conf)],
                           capture_output=True, text=True, timeout=DEADLINE_S, check=False)
-    line = complaint(done)
+    line = error_line(done)
     assert str(node.ram) in line and "cannot write" in line
-    os.chown(node.ram, 65534, 65534)  # as who makes /dev/shm/alluxio before the worker does
+    os.chown(node.ram, 65534, 65534)  # as if another user had created /dev/shm/alluxio first
     line = refused(node, "alluxio-worker")
     assert f"{node.ram} belongs to user 65534" in line and "chown" in line
 
@@ -302,8 +303,8 @@ def test_journals(make_node):
     assert "another master" in line and str(node.work) in line and "stop it" in line
 
 
-def test_what_alluxio_left(make_node):
-    """Its journal lies where ours does, and is the only way back to it."""
+def test_an_alluxio_journal_is_not_overwritten(make_node):
+    """Alluxio's journal is in the same folder as ours, and is the only way to roll back."""
     node = make_node()
     journal = node.work / "journal/raft/02511d47-d67c-49a3-9011-abb3109a44c1/current/raft-meta"
     journal.parent.mkdir(parents=True)
@@ -322,7 +323,7 @@ def test_missing_under_file_system(make_node):
 
 
 def test_masters_that_cannot_be_reached(make_node, monkeypatch):
-    monkeypatch.setenv("RES_OPTIONS", "timeout:1 attempts:1")  # of a name server that may not answer
+    monkeypatch.setenv("RES_OPTIONS", "timeout:1 attempts:1")  # the name server may not respond
     node = make_node({"alluxio.user.rpc.retry.max.duration": "1s",
                       "alluxio.worker.master.connect.retry.timeout": "1s"})
     point = node.directory / "mnt"
@@ -335,7 +336,7 @@ def test_masters_that_cannot_be_reached(make_node, monkeypatch):
     node.format_master()
     master = node.start_master("-Dalluxio.master.hostname=no.such.host.invalid", wait=False)
     wait_until(lambda: "no.such.host.invalid" in master.text(), "the master names the host")
-    # Without an answer it serves: the name server may be back soon.
+    # If the name server does not respond, the master starts anyway: it may be back soon.
     if "event=hostname_not_resolved" not in master.text():
         assert master.process.wait(DEADLINE_S) != 0
         assert "alluxio.master.hostname" in master.text()
@@ -368,16 +369,17 @@ def test_mount_points(make_node, tmp_path):
 
 @needs_fuse
 class TestMountingEndsWithASignal:
-    """A master that is away is asked for minutes; nobody has to wait for that."""
+    """Mounting retries an unavailable master for minutes. A signal must interrupt that."""
 
-    PATIENT = {"alluxio.user.rpc.retry.max.duration": "2min"}  # else 10 s, and it may end before the signal
+    # With the default of 10 s, it may exit before the signal.
+    PATIENT = {"alluxio.user.rpc.retry.max.duration": "2min"}
 
     def test_in_the_foreground(self, make_node):
         node = make_node(self.PATIENT)
         point = node.directory / "mnt"
         point.mkdir()
         daemon = Daemon("alluxio-fuse", ["-C", str(node.conf), "mount", "-n", str(point)], node.directory / "fuse.log")
-        wait_until(lambda: daemon_blocks(daemon.pid, signal.SIGTERM), "it is past its start")
+        wait_until(lambda: daemon_blocks(daemon.pid, signal.SIGTERM), "the daemon has blocked SIGTERM")
         assert daemon.stop() == -signal.SIGTERM
         assert not is_mounted(point)
 
@@ -389,7 +391,7 @@ class TestMountingEndsWithASignal:
             [str(binaries() / "alluxio-fuse"), "-C", str(node.conf), f"-Dalluxio.logs.dir={node.directory}/logs",
              "mount", str(point)], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         log = node.directory / "logs" / "fuse.log"
-        wait_until(log.exists, "the process of the mount is at work")
+        wait_until(log.exists, "the mount daemon has started")
         process.send_signal(signal.SIGINT)
         out, err = process.communicate(timeout=DEADLINE_S)
         assert process.returncode != 0 and out == "" and "interrupted" in err
@@ -405,12 +407,12 @@ def daemon_blocks(pid, number):
 
 
 @needs_fuse
-def test_a_pipe_ends_with_the_command_of_the_mount(make_node):
+def test_the_mount_daemon_does_not_keep_stdout_open(make_node):
     node = make_node().start()
     point = node.directory / "mnt"
     point.mkdir()
     try:
-        # capture_output reads until nobody holds the other end
+        # capture_output reads until all writers have closed the pipe.
         done = node.run("alluxio-fuse", f"-Dalluxio.logs.dir={node.directory}/logs", "mount", str(point))
         assert "Successfully mounted" in done.stdout
         assert is_mounted(point)
@@ -425,7 +427,7 @@ def test_help_of_the_mount_is_no_error(make_node, command):
 
 
 @pytest.mark.parametrize("key, value", [("alluxio.zookeeper.enabled", "true"), ("alluxio.master.journal.type", "UFS")])
-def test_masters_that_would_elect_elsewhere(make_node, key, value):
-    """Without that each of them would lead, with a namespace of its own."""
+def test_external_leader_election_is_refused(make_node, key, value):
+    """If the setting were ignored, each master would lead with its own namespace."""
     line = refused(make_node({key: value}), "alluxio-master")
     assert f"{key}={value}" in line and "alluxio.master.embedded.journal.addresses" in line

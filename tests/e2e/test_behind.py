@@ -1,5 +1,5 @@
-"""What others change in the under file system meets what we change or keep: in the end both sides are equal.
-tests/checker/model has found these."""
+"""Out-of-band UFS changes that conflict with changes or unpersisted files in the namespace. Both
+sides must converge. tests/checker/model found these cases."""
 
 import shutil
 
@@ -16,7 +16,7 @@ def paths(root, path="/", **options):
 
 
 @pytest.mark.parametrize("change", ["renamed", "chmod"])
-def test_our_change_of_a_file_hides_none_by_others(node, root, change):  # noqa: F811
+def test_a_metadata_change_does_not_hide_a_ufs_change(node, root, change):  # noqa: F811
     put(node, "/f", "old")
     root.status("/f")
     put(node, "/f", "newer")
@@ -29,7 +29,7 @@ def test_our_change_of_a_file_hides_none_by_others(node, root, change):  # noqa:
 
 
 @pytest.mark.parametrize("recursive", [False, True])
-def test_a_directory_that_others_remove_keeps_only_what_is_not_saved(node, root, recursive):  # noqa: F811
+def test_a_directory_removed_in_the_ufs_keeps_only_unpersisted_files(node, root, recursive):  # noqa: F811
     for path in ("/d/saved", "/d/deep/saved", "/d/deep/er/saved", "/d/gone/saved"):
         put(node, path)
     root.list("/", recursive=True)
@@ -43,7 +43,7 @@ def test_a_directory_that_others_remove_keeps_only_what_is_not_saved(node, root,
     assert paths(root, recursive=True)[-3:] == ["/d", "/d/deep", "/d/deep/theirs"]
 
 
-def test_a_large_directory_that_others_remove_goes(node, root):  # noqa: F811
+def test_a_large_directory_removed_in_the_ufs_disappears(node, root):  # noqa: F811
     (node.ufs / "large").mkdir()
     for number in range(often(12000)):
         (node.ufs / "large" / str(number)).touch()
@@ -53,7 +53,7 @@ def test_a_large_directory_that_others_remove_goes(node, root):  # noqa: F811
 
 
 @pytest.mark.parametrize("ours", ["file", "directory"])
-def test_what_others_put_in_the_place_of_another_kind_stays_when_ours_is_removed(node, root, ours):  # noqa: F811
+def test_remove_keeps_a_ufs_entry_whose_type_has_changed(node, root, ours):  # noqa: F811
     path = node.ufs / "x"
     if ours == "file":
         put(node, "/x")

@@ -1,4 +1,4 @@
-"""A CephFS of a real Ceph below a node."""
+"""CephFS on a real Ceph cluster as the UFS."""
 
 import os
 import subprocess
@@ -9,7 +9,7 @@ from conftest import binaries, wait_until
 from mounts import mounted, needs_fuse
 from real_ceph import needs_ceph
 
-pytestmark = [*needs_ceph, needs_fuse]  # by which the tests look into the CephFS
+pytestmark = [*needs_ceph, needs_fuse]  # the tests access the CephFS through FUSE
 
 SHORT = ["-Dalluxio.user.rpc.retry.max.duration=1500ms", "-Dalluxio.user.block.read.retry.max.duration=1500ms"]
 
@@ -20,13 +20,13 @@ def options(ceph, **others):
 
 
 def attach(node, path, uri, *wanted, check=True):
-    """What `alluxio fs mount` says."""
+    """Run `alluxio fs mount` and return its output."""
     words = [word for option in wanted for word in ("--option", option)]
     done = node.alluxio("fs", "mount", *words, path, uri, check=check)
     return done.stdout + done.stderr
 
 
-def test_cephfs_does_what_every_store_does(ceph):
+def test_cephfs_passes_the_ufs_suite(ceph):
     subprocess.run([binaries().parent / "tests/ufs_test_ufs_suite", "--few",
                     f"cephfs://{ceph.env['CEPH_MON']}{ceph.folder()[1]}", *options(ceph)], check=True)
 
@@ -52,7 +52,7 @@ def test_a_cephfs_is_changed_from_both_sides(ceph, make_node):
         os.utime(top / "moved/sub/a", (1, 1.5))
         assert (here / "moved/sub/a").stat().st_mode & 0o7777 == 0o640
         assert (here / "moved/sub/a").stat().st_mtime == 1.5
-        # Now others.
+        # Out-of-band changes.
         (here / "moved/sub/a").write_text("other")
         (here / "moved/b").write_text("b")
         (here / "moved/open").write_bytes(b"o" * 5_000_000)
@@ -67,7 +67,7 @@ def test_a_cephfs_is_changed_from_both_sides(ceph, make_node):
         assert os.listdir(here) == []
 
 
-def test_what_cannot_be_mounted_is_told(ceph, master_node):
+def test_mount_errors_name_the_cause(ceph, master_node):
     _, there = ceph.folder()
     monitors, name, ring = ceph.env["CEPH_MON"], *options(ceph)
     short = "alluxd.underfs.cephfs.timeout=1s"
@@ -79,11 +79,11 @@ def test_what_cannot_be_mounted_is_told(ceph, master_node):
             ("does not answer", "127.0.0.1:1/", [name, ring, short]),
             ("has no directory /absent", f"{monitors}/absent", [name, ring]),
             ("no monitor of Ceph is known", "/", [name, ring])]:
-        said = attach(master_node, "/wrong", f"cephfs://{uri}", *wanted, check=False)
-        assert why in said and "AQBB" not in said, said
+        output = attach(master_node, "/wrong", f"cephfs://{uri}", *wanted, check=False)
+        assert why in output and "AQBB" not in output, output
 
 
-def test_a_cephfs_that_stands_still_holds_up_nobody_else(ceph, make_node):
+def test_a_hung_cephfs_blocks_neither_cached_reads_nor_other_mounts(ceph, make_node):
     here, there = ceph.folder()
     (here / "cached").write_text("cached")
     (here / "not").write_text("not")
@@ -94,20 +94,20 @@ def test_a_cephfs_that_stands_still_holds_up_nobody_else(ceph, make_node):
     assert node.alluxio("fs", "cat", "/ceph/cached").stdout == "cached"
     node.alluxio("fs", "ls", "/ceph")
     for daemon, command in [("osd.0", ["cat", "/ceph/not"]), ("mds.a", ["ls", "-f", "/ceph"])]:
-        def says(what):
+        def output_has(what):
             done = node.alluxio("fs", *SHORT, *command, check=False)
             return what in done.stdout + done.stderr
 
         with ceph.stopped(daemon):
-            wait_until(lambda: says("does not answer"), f"the command ends without {daemon}")
+            wait_until(lambda: output_has("does not answer"), f"the command ends without {daemon}")
             assert node.alluxio("fs", "cat", "/ceph/cached").stdout == "cached"
             assert node.alluxio("fs", "cat", "/local").stdout == "local"
         wait_until(lambda: node.alluxio("fs", *SHORT, *command, check=False).returncode == 0,
-                   f"all is well again with {daemon}")
+                   f"the command succeeds again with {daemon}")
 
 
 @pytest.mark.parametrize("rights", ["all", "one directory"])
-def test_another_directory_takes_the_place_of_the_mounted_one(ceph, make_node, rights):
+def test_the_mounted_directory_is_replaced(ceph, make_node, rights):
     here, there = ceph.folder()
     (here / "a").write_text("old")
     user = options(ceph) if rights == "all" else options(ceph, **ceph.user_of(there))

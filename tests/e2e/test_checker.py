@@ -1,5 +1,5 @@
-"""Short runs of the programs in tests/checker: several clients at once are told the truth, and the namespace is
-as its stores are, whoever changes what."""
+"""Short runs of the programs in tests/checker: concurrent clients see consistent results, and the
+namespace matches its UFS whichever side is changed."""
 
 import os
 import subprocess
@@ -8,7 +8,7 @@ from conftest import ROOT
 from mounts import needs_fuse
 from real_ceph import needs_ceph
 
-SEEDS = "1-15"  # some five seconds
+SEEDS = "1-15"  # about five seconds
 
 
 def run(program, *arguments, **environment):
@@ -19,7 +19,7 @@ def run(program, *arguments, **environment):
 
 
 @needs_fuse
-def test_several_clients_are_told_the_truth():
+def test_concurrent_clients_see_consistent_results():
     run("run", "--seeds", SEEDS)
 
 
@@ -32,5 +32,5 @@ class TestBuckets:
     pytestmark = needs_ceph
 
     @needs_fuse
-    def test_namespace_and_bucket_agree_though_answers_are_spoiled(self, ceph):
+    def test_namespace_and_bucket_agree_despite_injected_faults(self, ceph):
         run("model", "--seeds", "2", "--steps", "100", "--faults", "0.03", **ceph.env)

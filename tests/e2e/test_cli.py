@@ -1,4 +1,4 @@
-"""The command line says what Alluxio 2.9.3's says, with the same exit codes."""
+"""The command line prints what Alluxio 2.9.3's prints, and has the same exit codes."""
 
 import contextlib
 import hashlib
@@ -26,7 +26,8 @@ def node(tmp_path_factory):
     from conftest import Node
     node = Node(tmp_path_factory.mktemp("cli"), {
         "alluxio.user.file.writetype.default": "MUST_CACHE",
-        "alluxio.user.rpc.retry.max.duration": f"{DEADLINE_S // 2}s",  # else 5 s: a master may start for longer
+        # The default of 5 s may be too short for a master to start.
+        "alluxio.user.rpc.retry.max.duration": f"{DEADLINE_S // 2}s",
     })
     node.start()
     yield node
@@ -44,7 +45,7 @@ def fs(node):
 
 @pytest.fixture
 def tree(fs, tmp_path):
-    """/t as in the recording: hello.txt, one.bin, sub/deep; gone afterwards."""
+    """/t as in the recorded Alluxio session: hello.txt, one.bin, sub/deep. Removed afterwards."""
     fs("mkdir", "/t", "/t/sub/deep")
     (tmp_path / "hello.txt").write_bytes(b"hello alluxio\n")
     (tmp_path / "one.bin").write_bytes(bytes(3 << 20))
@@ -74,7 +75,7 @@ def test_ls(fs, tree):
     assert fs("ls", "-p", "/t") == ""
     assert [line.split()[-1] for line in fs("ls", "-R", "--sort", "size", "-r", "/t").splitlines()][:2] == [
         "/t/one.bin", "/t/hello.txt"]
-    fs("mkdir", "/t/x", "/t/y")  # as large as each other: in the order of the listing either way
+    fs("mkdir", "/t/x", "/t/y")  # equal sizes keep their listing order, even with -r
     for options in ([], ["-r"]):
         names = [line.split()[-1] for line in fs("ls", "--sort", "size", *options, "/t").splitlines()]
         assert names.index("/t/x") < names.index("/t/y")
@@ -124,7 +125,8 @@ def test_copies(fs, tree):
 
 
 def test_copies_to_a_local_directory(fs, tree):
-    """What a pattern matches goes into the directory, which is made; a directory goes as the directory."""
+    """Matches of a pattern are copied into the destination, which is created if needed. A source
+    directory's contents become the destination's."""
     fs("mkdir", "/t/sub/x")
     fs("copyFromLocal", str(tree / "hello.txt"), "/t/sub/x/f")
     new, old = tree / "new" / "deep", tree / "old"
@@ -169,10 +171,10 @@ def test_persist(node, fs, tree):
 
     before = persisted()
     first, *lines = fs("persist", "-p", "2", "/t").splitlines()
-    wait_until(lambda: persisted() == before + 2, "the files are counted, and no directory")
+    wait_until(lambda: persisted() == before + 2, "the two files are counted, but not the directory")
     assert (node.ufs / "t/hello.txt").read_bytes() == b"hello alluxio\n"
     assert (node.ufs / "t/one.bin").read_bytes() == bytes(3 << 20)
-    # Alluxio's command passes the empty directory over.
+    # Alluxio's command skips the empty directory.
     assert first == "Found 3 files to persist." and [line.split(") ")[0] for line in lines] == ["(1/3", "(2/3", "(3/3"]
     assert sorted(line.split(") ")[1] for line in lines) == [
         f"Successfully persisted file: /t/{name}" for name in ("hello.txt", "one.bin", "sub/deep")]
@@ -184,7 +186,7 @@ def test_persist(node, fs, tree):
     assert time.monotonic() - began > 0.7
 
 
-def test_persist_ends_when_a_file_takes_too_long(node, fs, tree):
+def test_persist_times_out(node, fs, tree):
     stop_process(node.worker)
     try:
         assert sorted(fs("persist", "-t", "300", "/t/*.*", code=FAILED).splitlines()) == [
@@ -201,8 +203,8 @@ def test_persist_waits_for_another_master_but_not_for_a_removed_file(node, fs, t
     def persist(path, wait):
         process = subprocess.Popen([str(binaries() / "alluxio"), "-C", str(node.conf), "fs", "persist", "-w", wait, path],
                                    stdout=subprocess.PIPE, text=True)
-        # On a slow machine the wait may be over before this looks.
-        wait_until(lambda: re.search(" (TO_BE_)?PERSISTED ", fs("ls", path)), "it is scheduled")
+        # On a slow machine the wait time may have passed before this check.
+        wait_until(lambda: re.search(" (TO_BE_)?PERSISTED ", fs("ls", path)), "the file is scheduled for persisting")
         return process
 
     process = persist("/t/hello.txt", "3s")
@@ -217,7 +219,7 @@ def test_persist_waits_for_another_master_but_not_for_a_removed_file(node, fs, t
     assert process.returncode == FAILED
 
 
-def test_the_servers_tell_the_commit_that_they_were_built_of(node):
+def test_servers_report_their_build_revision(node):
     revision = node.run("alluxio", "version", "-r").stdout.strip().partition("-")[2]
     for port, role in ((node.web_port, "master"), (node.worker_web_port, "worker")):
         assert [web_json(port, f"{role}/{name}")["revision"] for name in ("info", "webui_overview")] == [revision] * 2
@@ -225,8 +227,8 @@ def test_the_servers_tell_the_commit_that_they_were_built_of(node):
         ("2.9.3", revision)]
 
 
-def test_the_worker_tells_what_it_holds(node, tree):
-    def agree():  # the files of other tests may still be leaving
+def test_the_worker_reports_its_usage(node, tree):
+    def agree():  # blocks of other tests may still be being freed
         overview = web_json(node.worker_web_port, "worker/webui_overview")
         figures = web_json(node.worker_web_port, "worker/metrics")
         [tier] = overview["usageOnTiers"]
@@ -292,7 +294,7 @@ def test_attributes(fs, tree):
         "At least one option of '--max' or '--min' must be specified\n")
 
 
-def test_who_does_not_answer_is_named(node):
+def test_the_error_names_an_unresponsive_master(node):
     stop_process(node.master)
     try:
         silent = node.alluxio("fs", "-Dalluxio.user.rpc.retry.max.duration=1s", "stat", "/", check=False)
@@ -302,7 +304,7 @@ def test_who_does_not_answer_is_named(node):
 
 
 def test_a_file_larger_than_the_cache_is_copied(make_node):
-    """Once the worker has waited for room in vain, longer than a command waits for an answer."""
+    """The worker first waits in vain for free space, for longer than the command's RPC timeout."""
     node = make_node({"alluxio.worker.ramdisk.size": "4MB", "alluxio.worker.free.space.timeout": "2s"}).start()
     large = node.directory / "large"
     large.write_bytes(os.urandom(10 << 20))
@@ -312,7 +314,7 @@ def test_a_file_larger_than_the_cache_is_copied(make_node):
 
 
 def test_acls(fs, tree):
-    """Also against the words of Alluxio's own command."""
+    """Also checks the messages against those of Alluxio's command."""
     def entries(path):
         return fs("getfacl", path).splitlines()[3:]
 
@@ -332,7 +334,7 @@ def test_acls(fs, tree):
     assert {"user:al:r-x", "default:user:al:r-x"} <= set(entries("/t/sub/new"))
     fs("setfacl", "-R", "-k", "/t/sub")
     assert not [entry for entry in entries("/t/sub") + entries("/t/sub/new") if "default" in entry]
-    # Files have no default entries, and are passed over as setfacl(1) does it.
+    # Files have no default entries and are skipped, as in setfacl(1).
     fs("setfacl", "-R", "-d", "-m", "user:al:r-x", "/t")
     assert "default:user:al:r-x" in entries("/t/sub/new") and len(entries("/t/hello.txt")) == 3
     fs("setfacl", "-R", "-m", "default:user:bo:r-x,user:al:r--", "/t")
@@ -365,8 +367,8 @@ def test_wildcards(fs, tree):
     fs("mkdir", "/t/w/q[1]/.h", "/t/w/q1")
     fs("touch", "/t/w/q[1]/z")
     fs("touch", "/t/w/q1/?")
-    assert names("/t/w/q[1]/*") == ["t/w/q[1]/.h", "t/w/q[1]/z"]  # brackets are themselves
-    assert names("/t/w/*/z") == ["t/w/q[1]/z"]  # and what has no z is left out
+    assert names("/t/w/q[1]/*") == ["t/w/q[1]/.h", "t/w/q[1]/z"]  # brackets are literal
+    assert names("/t/w/*/z") == ["t/w/q[1]/z"]  # directories without z are skipped
     assert names("/t/w/q1/?*") == ["t/w/q1/?"]
     assert names("/t/*l*.txt") == ["t/hello.txt"]
     assert fs("ls", "/t/*/nosuch", code=FAILED) == "/t/*/nosuch does not exist.\n"
@@ -418,7 +420,7 @@ def test_long_options_begin_with_one_dash_or_two(fs, tree):
         assert "/t/dashes" in fs("ls", "-d", f"{dashes}sort=size", "/t/dashes")
 
 
-def test_a_reader_that_leaves_ends_cat(node, fs, tree):
+def test_cat_exits_when_its_reader_closes_the_pipe(node, fs, tree):
     reader = subprocess.Popen([str(binaries() / "alluxio"), "-C", str(node.conf), "fs", "cat", "/t/one.bin"],
                               stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     assert reader.stdout.read(10) == bytes(10)
@@ -427,7 +429,7 @@ def test_a_reader_that_leaves_ends_cat(node, fs, tree):
     assert reader.stderr.read().count(b"\n") <= 1
 
 
-def test_a_recursive_listing_outlives_its_master(make_node):
+def test_a_recursive_listing_survives_a_master_restart(make_node):
     node = make_node()
     for number in range(40):
         (node.ufs / f"d{number:02}").mkdir()
@@ -438,7 +440,8 @@ def test_a_recursive_listing_outlives_its_master(make_node):
     command = [binaries() / "alluxio", "-C", str(node.conf), "-Dalluxio.user.rpc.retry.max.duration=1min", "fs", "ls",
                "-R", "/"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as listing:
-        names = [listing.stdout.readline().split()[-1]]  # and nothing more: so the rest waits at the master
+        # Read only one line, so that the rest stays pending at the master.
+        names = [listing.stdout.readline().split()[-1]]
         node.master.kill()
         node.start_master()
         names += [line.split()[-1] for line in listing.stdout]
@@ -481,7 +484,7 @@ def test_mounts(node, fs, tmp_path):
     assert fs("load", "/nested/inside") in ("/nested/inside loaded\n", "/nested/inside already in Alluxio fully\n")
     wait_until(lambda: fs("location", "/nested/inside").splitlines()[1:] == ["127.0.0.1"],
                "the worker reported what it cached")
-    for path in "/nested/inside", "/nested":  # and what is loaded afterwards stays
+    for path in "/nested/inside", "/nested":  # data loaded after a free stays cached
         assert fs("free", path) == f"{path} was successfully freed from Alluxio space.\n"
         assert " 0% /nested/inside" in fs("ls", "/nested")
         assert fs("load", path) == "/nested/inside loaded\n"
@@ -514,7 +517,7 @@ def test_reports(node, fs):
 
 
 def test_json(node, fs, tree):
-    """One object a line; for files with the names of Alluxio's FileInfo."""
+    """One object per line. Files use the field names of Alluxio's FileInfo."""
     def objects(*arguments, code=0):
         out = node.alluxio(*arguments, "--json", check=False)
         assert out.returncode == code, out.stdout + out.stderr
@@ -566,7 +569,7 @@ def test_json(node, fs, tree):
     node.alluxio("fsadmin", "pathConf", "remove", "/t")
 
 
-def test_blocks_metrics_and_stores(node, fs, tree):
+def test_fsadmin_blocks_metrics_and_ufs(node, fs, tree):
     def admin(*arguments, code=0):
         out = node.alluxio("fsadmin", *arguments, check=False)
         assert out.returncode == code, out.stdout + out.stderr
@@ -629,7 +632,7 @@ def test_log_levels(node):
     assert "--logName" in level(code=FAILED)
 
 
-def test_with_a_password_the_log_and_its_level_are_for_those_who_know_it(make_node, tmp_path):
+def test_the_web_password_protects_logs_and_log_levels(make_node, tmp_path):
     (tmp_path / "password").write_text("open sesame\n")
     (tmp_path / "wrong").write_text("open barley\n")
     node = make_node({"alluxd.web.password.file": tmp_path / "password"}).start()
@@ -646,7 +649,7 @@ def test_with_a_password_the_log_and_its_level_are_for_those_who_know_it(make_no
         assert not re.search("sesame|barley", shown + str(web_json(port, f"{role}/webui_config")))
 
 
-def test_a_cluster_is_tried_out(node, fs):
+def test_run_test_command(node, fs):
     out = node.alluxio("runTest", "--operation", "BASIC", "--readType", "CACHE", "--directory", "/tried").stdout
     assert out.count("Passed the test!\n") == 4
     assert out.startswith("runTest --operation BASIC --readType CACHE --writeType MUST_CACHE\nPassed the test!\n")
@@ -655,16 +658,16 @@ def test_a_cluster_is_tried_out(node, fs):
     assert node.alluxio("runTest", "--readType", "FROB", check=False).returncode == 1
 
 
-def test_what_a_cluster_can_do(node, fs, tmp_path):
+def test_stress_benchmarks(node, fs, tmp_path):
     def stress(*arguments, code=0):
         out = node.alluxio("stress", *arguments, check=False)
         assert out.returncode == code, out.stdout + out.stderr
         return json.loads(out.stdout) if out.stdout.startswith("{") else out.stdout
 
-    # On two hosts, which are both this one.
+    # Two host names, both of this machine.
     hosts, few = node.conf / "workers", ["--threads=2", "--warmup=0s", "--stop-count=10", "--fixed-count=10"]
     hosts.write_text("localhost\n127.0.0.1\n")
-    for delay in "1s", "10s", "60s":  # a slow machine starts programs for longer
+    for delay in "1s", "10s", "60s":  # programs take longer to start on a slow machine
         out = node.alluxio("stress", "master", "--operation=CreateFile", *few, "--cluster",
                            f"--cluster-start-delay={delay}", check=False)
         if "raise --cluster-start-delay" not in out.stderr:
@@ -718,29 +721,29 @@ def test_what_a_cluster_can_do(node, fs, tmp_path):
         assert sum(both) == files * 102400, operation
 
 
-def test_hosts_are_checked(node, tmp_path):
+def test_validate_env_and_bootstrap_conf(node, tmp_path):
     names = node.alluxio("validateEnv", "list").stdout.split()
     assert "master.rpc.port.available" in names and "worker.storage.space" in names
     out = node.alluxio("validateEnv", "local", check=False)
-    told = {line.split()[1].rstrip(":"): line for line in out.stdout.splitlines()}
-    assert out.returncode == FAILED and sorted(told) == sorted(names)
-    assert told["master.rpc.port.available"].startswith(
+    results = {line.split()[1].rstrip(":"): line for line in out.stdout.splitlines()}
+    assert out.returncode == FAILED and sorted(results) == sorted(names)
+    assert results["master.rpc.port.available"].startswith(
         f"FAILED   master.rpc.port.available: port {node.rpc_port} ")
-    assert told["ufs.root.accessible"].startswith("OK") and told["worker.storage.space"].startswith("OK")
+    assert results["ufs.root.accessible"].startswith("OK") and results["worker.storage.space"].startswith("OK")
     assert node.alluxio("validateEnv", "master", "ufs").stdout == "OK       ufs.root.accessible\n"
     quota = "-Dalluxio.worker.tieredstore.level0.dirs.quota=1000PB"
     assert "smaller than its quota" in node.alluxio("validateEnv", quota, "worker", "worker.storage").stdout
 
     site = tmp_path / "alluxio-site.properties"
-    for said in f"{site} is created.\n", f"{site}: File exists\n":
+    for expected in f"{site} is created.\n", f"{site}: File exists\n":
         done = subprocess.run([binaries() / "alluxio", "-C", tmp_path, "bootstrapConf", "m1"], check=True,
                               capture_output=True, text=True)
-        assert done.stdout == said
+        assert done.stdout == expected
     assert site.read_text() == "alluxio.master.hostname=m1\n"
 
 
 def test_completion_in_bash(node, tree):
-    """As bash calls it when Tab is pressed at the end of the line."""
+    """Calls the completion function as bash does for Tab at the end of the line."""
     script = pathlib.Path(__file__).parents[2] / "src/cli/alluxio.bash-completion"
 
     def complete(line):

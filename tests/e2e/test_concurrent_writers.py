@@ -49,7 +49,7 @@ def errno_of(call, *arguments):
 
 
 def write_and_sync(path, data):
-    """Returns the open descriptor."""
+    """Write and fsync `data`, and return the open descriptor."""
     fd = os.open(path, os.O_RDWR)
     os.pwrite(fd, data, 0)
     os.fsync(fd)

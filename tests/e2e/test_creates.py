@@ -1,5 +1,5 @@
-"""Files made through mounts: exclusive across mounts, and after close(2) as safe as anything, though
-the master is told of a new file only when it is closed."""
+"""File creation through mounts. It is exclusive across mounts and durable after close(2), although
+the master only learns of a new file when it is closed."""
 
 import errno
 import os
@@ -50,7 +50,7 @@ def test_one_of_two_mounts_wins_each_name(two):
             try:
                 make(two[side] / f"d/{i}", str(side).encode())
                 won[side].add(i)
-            except OSError as error:  # EIO: this mount stood still, and the other one got the name
+            except OSError as error:  # EIO: this mount stalled, and the other one got the name
                 assert error.errno in (errno.EEXIST, errno.EIO), error
 
     threads = [threading.Thread(target=race, args=(side,)) for side in (0, 1)]
@@ -65,9 +65,9 @@ def test_one_of_two_mounts_wins_each_name(two):
             assert (two[0] / f"d/{i}").read_bytes() == str(side).encode()
 
 
-def test_two_mounts_open_each_name_if_they_may_share_it(two):
-    """Also where the other made or removed the file since the kernel looked. It looks a second time, but
-    no third: when the other has done both again by then, the call says ESTALE."""
+def test_two_mounts_create_the_same_names_without_o_excl(two):
+    """Also if the other mount created or removed the file after the kernel's lookup. The kernel
+    retries only once: if the other mount has done both again by then, open fails with ESTALE."""
     (two[0] / "d").mkdir()
     wait_until((two[1] / "d").exists, "the other mount sees the directory")
     contents = [b"0" * 1000, b"1" * 1000]
@@ -94,7 +94,7 @@ def test_two_mounts_open_each_name_if_they_may_share_it(two):
         assert (two[0] / "d" / name).read_bytes() in contents
 
 
-def test_a_file_that_the_kernel_believes_missing_is_opened(node):
+def test_open_succeeds_despite_a_stale_negative_dentry(node):
     believing = mounted(node, options=["negative_timeout=60"], point="two")
     with mounted(node) as first, believing as second:
         assert not (second.point / "f").exists()
@@ -113,8 +113,8 @@ def test_a_file_that_the_kernel_believes_missing_is_opened(node):
         os.close(fd)
 
 
-def test_a_name_is_taken_from_the_moment_it_was_made(two):
-    """Whatever is left of the time for which the directory is lent."""
+def test_a_name_is_reserved_as_soon_as_it_is_created(two):
+    """Regardless of how much time is left on the directory's delegation."""
     for after_ms in range(0, 300, 15):
         for attempt in range(3):
             directory = f"after-{after_ms}-{attempt}"
@@ -128,14 +128,14 @@ def test_a_name_is_taken_from_the_moment_it_was_made(two):
             except FileExistsError:
                 os.close(fd)
                 break
-            # A mount that stood still for longer than the loan may lose the name, but is told so.
+            # A mount that stalls past its delegation may lose the name, but then close fails.
             with pytest.raises(OSError):
                 os.close(fd)
         else:
             pytest.fail(f"{after_ms} ms later the name was free, three times")
 
 
-def test_the_other_mount_sees_what_was_closed(two):
+def test_a_closed_file_is_visible_on_the_other_mount(two):
     (two[0] / "d").mkdir()
     wait_until((two[1] / "d").exists, "the other mount sees the directory")
     for i in range(20):
@@ -154,7 +154,7 @@ def test_a_directory_with_an_open_file_is_not_empty(two):
         except OSError as error:
             assert error.errno == errno.ENOTEMPTY
             break
-        with pytest.raises(OSError):  # the first mount stood still for longer than the loan
+        with pytest.raises(OSError):  # the first mount stalled past its delegation
             os.close(fd)
     else:
         pytest.fail("the other mount removed the directory, three times")
@@ -165,7 +165,7 @@ def test_a_directory_with_an_open_file_is_not_empty(two):
     assert (two[1] / directory / "f").read_bytes() == b""
 
 
-def test_what_was_closed_survives_a_killed_master(node):
+def test_closed_files_survive_a_killed_master(node):
     with mounted(node) as mount:
         (mount.point / "d").mkdir()
         kept = []
@@ -185,7 +185,7 @@ def test_a_file_open_while_the_master_dies_is_completed(node, open_s):
         (mount.point / "d").mkdir()
         fds = [os.open(mount.point / f"d/{i}", os.O_CREAT | os.O_EXCL | os.O_WRONLY)
                for i in range(10)]
-        time.sleep(open_s)  # the master knows of them, or does not
+        time.sleep(open_s)  # decides whether the master knows the files yet
         node.master.kill()
         node.start_master()
         for i, fd in enumerate(fds):
@@ -204,8 +204,9 @@ def truncate(path):
 
 
 @pytest.mark.parametrize("write_type", ["MUST_CACHE", "ASYNC_THROUGH"])
-def test_a_file_that_was_just_made_is_opened_again_for_writing(node, write_type):
-    """Nobody told the master of it yet. As temporary files that are written by name, and databases."""
+def test_a_new_file_is_reopened_for_writing(node, write_type):
+    """The master does not know the file yet. Databases do this, as do programs that write temporary
+    files by name."""
     with mounted(node, properties=[f"alluxio.user.file.writetype.default={write_type}"]) as mount:
         for number in range(5):
             (mount.point / f"d{number}").mkdir()
@@ -241,7 +242,7 @@ def test_names_of_a_killed_mount_are_free_again(node):
         assert (other.point / "d/open").read_bytes() == b"mine"
 
 
-def test_a_killed_worker_is_told_of_by_close_or_hurts_nothing(node):
+def test_close_fails_or_keeps_the_data_when_the_worker_is_killed(node):
     with mounted(node) as mount:
         (mount.point / "d").mkdir()
         fd = os.open(mount.point / "d/f", os.O_CREAT | os.O_WRONLY)
@@ -258,7 +259,7 @@ def test_a_killed_worker_is_told_of_by_close_or_hurts_nothing(node):
 
 
 def test_new_files_get_the_default_ttl(node, tmp_path):
-    """However they are made. One that is rewritten keeps its own, and directories get none."""
+    """However they are created. A rewritten file keeps its TTL, and directories get none."""
     def ttl(path):
         stat = node.alluxio("fs", "stat", path).stdout
         return int(re.search(r"\bttl=(-?\d+)", stat).group(1)), re.search(r"ttlAction=(\w+)", stat).group(1)
@@ -267,10 +268,10 @@ def test_new_files_get_the_default_ttl(node, tmp_path):
     (tmp_path / "in").write_text("in")
     with mounted(node, properties=ttls) as mount:
         (mount.point / "d").mkdir()
-        for number in range(5):  # the master makes the first ones
+        for number in range(5):  # the first ones are created by the master
             make(mount.point / f"d/{number}", b"x")
         node.alluxio("fs", "setTtl", "/d/3", "7200000")
-        wait_until(lambda: ttl("/d/3")[0] == 7200000, "it is set")
+        wait_until(lambda: ttl("/d/3")[0] == 7200000, "the TTL is set")
         (mount.point / "d/3").write_text("new")
     for write_type in ("MUST_CACHE", "CACHE_THROUGH"):
         node.alluxio("fs", *[f"-D{each}" for each in ttls], f"-Dalluxio.user.file.writetype.default={write_type}",
@@ -281,14 +282,15 @@ def test_new_files_get_the_default_ttl(node, tmp_path):
     assert ttl("/d")[0] == -1
 
 
-def test_a_name_that_others_gave_a_file_of_the_store_can_be_written_again(node):
-    """The mount knows the names of a directory that it has, and is told of those that were found since."""
+def test_a_name_reused_by_a_ufs_file_can_be_written_again(node):
+    """The mount caches the names of a delegated directory, and is notified of names that the master
+    finds later."""
     with mounted(node, properties=["alluxio.user.file.writetype.default=ASYNC_THROUGH"]) as mount:
         folder = mount.point / "d"
         folder.mkdir()
         (folder / "x").write_text("1")
         (folder / "x").unlink()
-        time.sleep(0.5)  # the loan is over
+        time.sleep(0.5)  # the delegation expires
         (node.ufs / "d").mkdir(exist_ok=True)
         (node.ufs / "d/x").write_text("theirs")
         node.alluxio("fs", "ls", "-f", "/d")
@@ -298,8 +300,8 @@ def test_a_name_that_others_gave_a_file_of_the_store_can_be_written_again(node):
 
 
 @pytest.mark.parametrize("find", [("ls", "-f", "/d"), ("stat", "/d/x")], ids=["compared", "asked for"])
-def test_a_file_of_the_store_that_is_found_in_a_lent_directory_can_be_written(node, find):
-    """The mount knew all names of the directory a moment ago, and made files there without asking."""
+def test_a_ufs_file_found_in_a_delegated_directory_can_be_written(node, find):
+    """A moment ago the mount knew all names in the directory and created files locally."""
     (node.ufs / "d").mkdir()
     with mounted(node) as mount:
         folder = mount.point / "d"
@@ -313,8 +315,8 @@ def test_a_file_of_the_store_that_is_found_in_a_lent_directory_can_be_written(no
     assert node.alluxio("fs", "cat", "/d/x").stdout == "ours"
 
 
-def test_a_name_of_a_lent_directory_is_its_makers_whatever_comes_to_the_store(node):
-    """Also when the directory got there a moment ago, and the master has not listed it since."""
+def test_a_create_in_a_delegated_directory_wins_over_a_new_ufs_file(node):
+    """Also if the directory was just persisted, and the master has not listed it since."""
     with mounted(node) as mount:
         folder = mount.point / "d"
         folder.mkdir()

@@ -1,5 +1,5 @@
-"""The master on damaged and on full disks: it serves what was acknowledged, or says what is wrong and
-what to do; never less without a word."""
+"""The master on damaged and full disks. It serves everything that was acknowledged, or reports the
+problem and the fix. It never loses data silently."""
 
 import errno
 import os
@@ -17,11 +17,12 @@ from test_trouble import needs_root
 from wire import Channel
 
 FILES = 300
-LONG = 200  # names this long, so that the tables of the metastore have many blocks
+LONG = 200  # name length; gives the metastore's tables many blocks
 
 
 def flip(path, start, end):
-    """Other bytes there, in a file of its own: a hard link to it keeps the old ones."""
+    """Flip bits in a range (fractions of the size). Writes a new file, so hard links keep the old
+    data."""
     data = bytearray(path.read_bytes())
     for at in range(int(len(data) * start), int(len(data) * end), 16):
         data[at] ^= 0x10
@@ -30,7 +31,7 @@ def flip(path, start, end):
 
 
 def largest_table(folder):
-    """That of the inodes."""
+    """Return the largest table file, which holds the inodes."""
     return max(folder.glob("*.sst"), key=lambda path: path.stat().st_size)
 
 
@@ -48,7 +49,7 @@ def flipped_manifest(folder):
     flip(manifest, 0.4, 0.6)
 
 
-def flipped_end_of_table(folder):  # read when it is opened
+def flipped_end_of_table(folder):  # read when the table is opened
     flip(largest_table(folder), 0.98, 1)
 
 
@@ -56,7 +57,7 @@ def flipped_root(folder):  # the first record
     flip(largest_table(folder), 0, 0.02)
 
 
-def flipped_files(folder):  # read by nobody before a call comes for them
+def flipped_files(folder):  # not read until a request needs these inodes
     flip(largest_table(folder), 0.5, 0.6)
 
 
@@ -81,7 +82,8 @@ DAMAGES = [without_current, cut_manifest, flipped_manifest, flipped_end_of_table
 
 
 def is_created(channel, path):
-    """False while the master makes its metastore anew: it may meet the damage only now."""
+    """Create `path`. Return False while the master rebuilds its metastore: this call may be the
+    first to hit the damage."""
     try:
         return create(channel, path)
     except grpc.RpcError as error:
@@ -90,18 +92,18 @@ def is_created(channel, path):
 
 
 def make_files(node, prefix, count=FILES):
-    """In the namespace alone, so that no under file system brings back what is lost."""
+    """Create files in the namespace only, so that the UFS cannot bring back lost ones."""
     names = random.Random(prefix)
     paths = {f"/{prefix}/d{i % 7}/{names.randbytes(LONG // 2).hex()}" for i in range(count)}
     channel = Channel(node.master_address)
     for path in sorted(paths):
-        wait_until(lambda path=path: is_created(channel, path), f"{path} is made")
+        wait_until(lambda path=path: is_created(channel, path), f"{path} is created")
     channel.close()
     return paths
 
 
 def served(node):
-    """All files; None where the master refuses to say, since it cannot read them."""
+    """Return the paths of all files, or None if the master cannot read them."""
     channel = Channel(node.master_address)
     try:
         return {info.path for info in channel.list("/", recursive=True) if not info.folder}
@@ -113,7 +115,7 @@ def served(node):
 
 
 def wait_for_files(node, paths):
-    """Until the master serves exactly these; before that it may refuse, and nothing else."""
+    """Wait until the master serves exactly `paths`. Until then it may only return UNAVAILABLE."""
     assert wait_until(lambda: served(node), "the master serves the files") == paths
 
 
@@ -138,7 +140,7 @@ def checkpoint(node):
 
 @pytest.mark.parametrize("damage", DAMAGES)
 @pytest.mark.parametrize("source", ["log", "checkpoint"])
-def test_a_damaged_metastore_is_made_anew(rocks_node, damage, source):
+def test_a_damaged_metastore_is_rebuilt(rocks_node, damage, source):
     node = rocks_node
     paths = make_files(node, "a")
     if source == "checkpoint":
@@ -159,7 +161,7 @@ def restore(copy, folder):
     shutil.copytree(copy, folder)
 
 
-def test_a_metastore_of_another_time_follows_the_journal(rocks_node):
+def test_an_older_or_newer_metastore_follows_the_journal(rocks_node):
     node = rocks_node
     journal, metastores = node.work / "journal", metastore(node)
     old, older, copy = (node.directory / name for name in ("old", "older", "copy"))
@@ -174,20 +176,20 @@ def test_a_metastore_of_another_time_follows_the_journal(rocks_node):
     shutil.copytree(journal, copy)
     node.start_master()
     third = second | make_files(node, "c", 50)
-    checkpoint(node)  # the log before the last checkpoint but one is gone
+    checkpoint(node)  # discards the log before the previous checkpoint
     node.master.stop()
     for folder in (old, older):
         restore(folder, metastores)
         node.start_master()
         wait_for_files(node, third)
         node.master.stop()
-    restore(copy, journal)  # and now the metastore knows more than it
+    restore(copy, journal)  # now the metastore is ahead of the journal
     node.start_master()
     wait_for_files(node, second)
 
 
 def damage_disk(path, start, end):
-    """On the disk itself: checkpoints share the metastore's files."""
+    """Corrupt the file in place, which also hits the checkpoints that hard-link it."""
     size = path.stat().st_size
     with open(path, "r+b") as file:
         for at in range(int(size * start), int(size * end), 16):
@@ -195,30 +197,30 @@ def damage_disk(path, start, end):
             file.write(b"\x5a")
 
 
-def test_damage_that_checkpoints_share_costs_only_what_it_hit(rocks_node):
+def test_damage_shared_with_checkpoints_affects_only_the_damaged_inodes(rocks_node):
     node = rocks_node
     make_files(node, "a")
     checkpoint(node)
     checkpoint_folder = node.work / "journal" / "checkpoints"
     last = make_files(node, "z", 1)
-    checkpoint(node)  # the log does not reach back any more
+    checkpoint(node)  # the start of the log is discarded
     node.master.stop()
     damage_disk(largest_table(metastore(node)), 0.5, 0.6)
     node.start_master()
     assert served(node) is None
-    wait_until(lambda: "event=metastore_damaged" in node.master.text(), "the master says so")
+    wait_until(lambda: "event=metastore_damaged" in node.master.text(), "the master logs the damage")
     (line,) = [line for line in node.master.text().splitlines() if "event=metastore_damaged" in line]
     assert f"no checkpoint in {checkpoint_folder} is whole" in line and "backup" in line
     channel = Channel(node.master_address)
     for path in last:
         assert channel.status(path).path == path
     channel.close()
-    wait_until(lambda: refusal(node, "/z/new") is None, "it takes changes")
+    wait_until(lambda: refusal(node, "/z/new") is None, "the master accepts changes")
     assert served(node) is None
 
 
 @pytest.mark.parametrize("left", ["an older checkpoint", "none"])
-def test_a_damaged_root_comes_from_a_checkpoint_or_ends_the_start(rocks_node, left):
+def test_a_damaged_root_is_restored_from_a_checkpoint_or_fails_startup(rocks_node, left):
     node = rocks_node
     paths = make_files(node, "a", 20)
     checkpoint(node)
@@ -240,17 +242,17 @@ def test_a_damaged_root_comes_from_a_checkpoint_or_ends_the_start(rocks_node, le
 
 
 def test_a_master_whose_journal_was_deleted_acknowledges_nothing(master_node):
-    while (master_node.work / "journal").exists():  # the master may be making the next file
+    while (master_node.work / "journal").exists():  # the master may be creating its next file
         shutil.rmtree(master_node.work / "journal", ignore_errors=True)
-    wait_until(lambda: "was deleted" in (refusal(master_node, "/new") or ""), "it says why")
+    wait_until(lambda: "was deleted" in (refusal(master_node, "/new") or ""), "the master reports the deleted journal")
     status = master_node.alluxio("raft", "info", check=False)
     assert status.returncode != 0 and f"{master_node.work}/journal" in status.stdout
 
 
-def test_a_master_alone_needs_no_votes(master_node):
+def test_a_single_master_starts_with_damaged_vote_files(master_node):
     node = master_node
     paths = make_files(node, "a", 5)
-    for _ in range(2):  # each start begins a term, which may not be one that was
+    for _ in range(2):  # each start must begin a term that was not used before
         node.master.stop()
         for votes in (node.work / "journal/raft").glob("metadata*"):
             votes.write_text("?")
@@ -264,7 +266,7 @@ def test_a_master_alone_needs_no_votes(master_node):
 
 @contextmanager
 def disk_of(node, folder, megabytes):
-    """A small file system of its own for the folder."""
+    """Mount a small tmpfs on `folder`."""
     folder.mkdir(parents=True, exist_ok=True)
     subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={megabytes}m", "tmpfs", str(folder)],
                    check=True)
@@ -277,7 +279,7 @@ def disk_of(node, folder, megabytes):
 
 
 def fill_disk(folder):
-    """To the last byte; the file that does it."""
+    """Fill the file system to the last byte, and return the filler file."""
     filler = folder / "filler"
     with open(filler, "ab", buffering=0) as file:
         for size in (1 << 20, 4096, 1):
@@ -290,7 +292,7 @@ def fill_disk(folder):
 
 
 def refusal(node, path):
-    """Why the master does not make this file; None when it does."""
+    """Try to create `path`. Return the error message, or None on success."""
     channel = Channel(node.master_address)
     try:
         create(channel, path)
@@ -307,7 +309,7 @@ def refusal(node, path):
 def test_a_master_starts_while_its_disk_is_full(make_node, store, stop):
     node = make_node({"alluxio.master.metastore": store})
     journal = node.work / "journal"
-    disk = journal if store == "HEAP" else node.work  # the metastore's, too
+    disk = journal if store == "HEAP" else node.work  # with ROCKS, also the metastore's disk
     with disk_of(node, disk, 400):
         node.format_master()
         node.start_master()
@@ -326,7 +328,7 @@ def test_a_master_starts_while_its_disk_is_full(make_node, store, stop):
             assert node.master.stop() == 0
         node.start_master()
         filler.unlink()
-        wait_until(lambda: refusal(node, "/new") is None, "it takes changes")
+        wait_until(lambda: refusal(node, "/new") is None, "the master accepts changes")
         paths |= {"/new"}
         assert served(node) == paths
         node.master.kill()
@@ -336,8 +338,8 @@ def test_a_master_starts_while_its_disk_is_full(make_node, store, stop):
 
 @needs_root
 @pytest.mark.parametrize("kilobytes", [600, 4112])
-def test_a_metastore_opens_where_little_is_left(make_node, kilobytes):
-    """RocksDB reserves 4 MiB when it opens, and then has nothing left for the rest."""
+def test_a_metastore_opens_on_a_nearly_full_disk(make_node, kilobytes):
+    """RocksDB preallocates 4 MiB when it opens, which leaves no space for its other files."""
     node = make_node({"alluxio.master.metastore": "ROCKS"})
     with disk_of(node, node.work / "metastore", 300):
         node.format_master()
@@ -349,4 +351,4 @@ def test_a_metastore_opens_where_little_is_left(make_node, kilobytes):
         node.start_master()
         assert served(node) == paths
         wait_until(lambda: "(alluxio.master.metastore.dir.inode) is full: free some space" in (refusal(node, "/new") or ""),
-                   "it says which disk is full")
+                   "the error names the full disk")

@@ -1,5 +1,5 @@
-"""kill -9 of each process under load: nothing acknowledged is lost, no wrong byte is read, nobody
-waits for ever. FAULT_SECONDS (default 10) is how long the mixed load runs."""
+"""kill -9 of each process under load: nothing acknowledged is lost, no wrong byte is read, and no
+call hangs. FAULT_SECONDS (default 10) sets the duration of the mixed load."""
 
 import itertools
 import os
@@ -61,7 +61,7 @@ def kill_mount(_node, mount, loads):
 
 
 class InTurn:
-    """Each of the three after the other."""
+    """Kills the worker, the mount and the master in rotation."""
 
     def __init__(self):
         self.next = itertools.cycle([kill_worker, kill_mount, kill_master])
@@ -86,7 +86,7 @@ def test_nothing_acknowledged_is_lost(node, kill):
             time.sleep(min(5, max(0.1, end - time.monotonic())))
             kill(node, mount, loads)
             kills += 1
-        wait_until(lambda: sum(len(load.kept) for load in loads) > 10, "there is something to lose")
+        wait_until(lambda: sum(len(load.kept) for load in loads) > 10, "enough files are written")
     finally:
         stop.set()
         for load in loads:
@@ -104,8 +104,8 @@ def test_nothing_acknowledged_is_lost(node, kill):
         mount.close()
 
 
-def test_what_only_a_worker_has_outlives_its_end_and_new_properties(make_node, tmp_path):
-    """Its directories change places, with less room than what is there, and pages of another size."""
+def test_cache_only_data_survives_worker_crashes_and_reconfiguration(make_node, tmp_path):
+    """The tier directories are swapped, quotas drop below the usage, and the page size changes."""
     rng = random.Random(1)
     node = make_node({
         "alluxio.user.rpc.retry.max.duration": f"{RETRY_S}s",
@@ -136,7 +136,8 @@ def test_what_only_a_worker_has_outlives_its_end_and_new_properties(make_node, t
 
 
 def test_a_file_keeps_its_name_when_rewriting_it_fails(node):
-    """Its old content went with open(2), as everywhere. It has the new one when the worker is back."""
+    """open(2) truncates the file, as on any file system. The new data appears once the worker is
+    back."""
     with mounted(node, properties=["alluxio.user.file.writetype.default=MUST_CACHE",
                                    "alluxio.user.rpc.retry.max.duration=2s"]) as mount:
         path = mount.point / "f"
@@ -148,7 +149,7 @@ def test_a_file_keeps_its_name_when_rewriting_it_fails(node):
         with pytest.raises(OSError, match="Input/output error"):
             file.close()
         node.start_worker()
-        wait_until(lambda: path.read_bytes() == b"new", "the worker has completed it")
+        wait_until(lambda: path.read_bytes() == b"new", "the worker has committed the file")
         assert path.stat().st_mode & 0o777 == 0o640
 
 
@@ -159,11 +160,11 @@ def test_the_cache_is_warm_after_the_worker_died(node):
             (mount.point / f"f{i}").write_bytes(expected(f"f{i}"))
         wait_until(lambda: all("100%" in line for line in node.alluxio(
             "fs", "ls", "/").stdout.splitlines()), "all is cached")
-        wait_until(lambda: index_is_written(node), "a crash forgets nothing")
+        wait_until(lambda: index_is_written(node), "the block index is on disk")
         node.worker.kill()
         node.start_worker()
         for i in range(20):
-            (node.ufs / f"f{i}").unlink()  # only the cache can answer now
+            (node.ufs / f"f{i}").unlink()  # reads can now only be served from the cache
         for i in range(20):
             assert (mount.point / f"f{i}").read_bytes() == expected(f"f{i}")
     finally:
@@ -176,7 +177,7 @@ def test_a_flipped_bit_on_the_disk_is_never_read(node):
         data = random_bytes(random.Random(3), 3 << 20)
         (mount.point / "f").write_bytes(data)
         wait_until(lambda: (node.ufs / "f").exists(), "the file is persisted")
-        wait_until(lambda: index_is_written(node), "a crash forgets nothing")
+        wait_until(lambda: index_is_written(node), "the block index is on disk")
         mount.close()
         node.worker.stop()
         flipped = 0
@@ -196,7 +197,7 @@ def test_a_flipped_bit_on_the_disk_is_never_read(node):
         mount.close()
 
 
-def test_bits_that_flip_in_the_cache_are_found_while_nobody_asks(make_node):
+def test_the_scrubber_finds_flipped_bits_in_the_cache(make_node):
     node = make_node({"alluxd.worker.scrub.period": "1s", "alluxio.master.worker.timeout": "2s",
                       "alluxio.master.lost.worker.file.detection.interval": "1s",
                       "alluxio.user.file.writetype.default": "MUST_CACHE"}).start()
@@ -205,17 +206,17 @@ def test_bits_that_flip_in_the_cache_are_found_while_nobody_asks(make_node):
     with mounted(node) as mount:
         (node.ufs / "stored").write_bytes(data)
         (mount.point / "only").write_bytes(data)
-        with open(mount.point / "stored", "rb") as file:  # this one is open all the time
+        with open(mount.point / "stored", "rb") as file:  # stays open throughout
             assert file.read() == data
             path = cache_file_of(node, "/stored")
             flip_bit(path, (3 << 20) + 4)
-            wait_until(lambda: path.read_bytes() == data, "it comes from the store again")
+            wait_until(lambda: path.read_bytes() == data, "the block is reloaded from the UFS")
             file.seek(0)
             assert file.read() == data
         path = cache_file_of(node, "/only")
         flip_bit(path, 17)
         wait_until(lambda: "1 file is LOST" in node.alluxio("fsadmin", "doctor").stdout,
-                   "the master knows")
+                   "the master reports the file as lost")
         with pytest.raises(OSError):
             (mount.point / "only").read_bytes()
         assert path.stat().st_size == len(data)
@@ -238,7 +239,7 @@ def test_a_full_tier_still_serves(make_node):
         mount.close()
 
 
-def test_calls_end_while_the_master_is_away(node):
+def test_calls_time_out_while_the_master_is_unavailable(node):
     mount = Mount(node).start()
     try:
         (mount.point / "f").write_bytes(b"x")
@@ -254,14 +255,14 @@ def test_calls_end_while_the_master_is_away(node):
         mount.close()
 
 
-def test_closing_an_empty_file_says_when_it_was_not_kept(node):
+def test_closing_an_empty_file_fails_if_it_cannot_be_persisted(node):
     with mounted(node) as mount:
         with open(mount.point / "before", "wb"):
             pass
         assert (mount.point / "before").read_bytes() == b""
         assert (node.ufs / "before").read_bytes() == b""  # as soon as it is closed
         file = os.open(mount.point / "f", os.O_WRONLY | os.O_CREAT)
-        node.worker.kill()  # it would have made the file in the UFS
+        node.worker.kill()  # the worker would have created the file in the UFS
         with pytest.raises(OSError):
             os.close(file)
         node.start_worker()
@@ -269,7 +270,7 @@ def test_closing_an_empty_file_says_when_it_was_not_kept(node):
         assert (mount.point / "before").read_bytes() == b""
 
 
-def test_a_descriptor_that_is_moved_or_handed_on_writes_on(make_node):
+def test_a_duplicated_or_inherited_descriptor_stays_writable(make_node):
     for write_type in ("CACHE_THROUGH", "ASYNC_THROUGH", "MUST_CACHE"):
         node = make_node({"alluxio.user.file.writetype.default": write_type}).start()
         with mounted(node) as mount:
@@ -304,7 +305,7 @@ def test_a_descriptor_that_is_moved_or_handed_on_writes_on(make_node):
 
 
 @pytest.mark.parametrize("write_type", ["MUST_CACHE", "ASYNC_THROUGH"])
-def test_what_only_the_cache_has_survives_the_worker(make_node, write_type):
+def test_cache_only_data_survives_a_killed_worker(make_node, write_type):
     node = make_node({
         "alluxio.user.file.writetype.default": write_type,
         "alluxio.user.file.persistence.initial.wait.time": "1h",
@@ -317,15 +318,15 @@ def test_what_only_the_cache_has_survives_the_worker(make_node, write_type):
             name = f"f{i}"
             data = random_bytes(random.Random(name), [100, 4096, 1 << 20, (1 << 20) + 1, 3 << 20][i])
             (mount.point / name).write_bytes(data)
-            node.worker.kill()  # at once: nothing had time to be written later
+            node.worker.kill()  # at once, so that no deferred write can run
             node.start_worker()
             assert (mount.point / name).read_bytes() == data
     assert not any(node.ufs.iterdir())
 
 
 @pytest.mark.parametrize("write_type", ["ASYNC_THROUGH", "CACHE_THROUGH"])
-def test_renames_meet_the_end_of_a_write(make_node, write_type):
-    """Whatever persists the file, commits it or reports its blocks meanwhile."""
+def test_renames_race_with_the_end_of_a_write(make_node, write_type):
+    """The rename races with persisting the file, committing it and reporting its blocks."""
     node = make_node({"alluxio.user.file.writetype.default": write_type,
                       "alluxio.user.rpc.retry.max.duration": f"{RETRY_S}s",
                       "alluxio.worker.block.heartbeat.interval": "20ms"}).start()
@@ -334,13 +335,13 @@ def test_renames_meet_the_end_of_a_write(make_node, write_type):
         for i in range(often(300)):
             path = mount.point / f"r{i}"
             path.write_bytes(f"content of {i} ".encode() * rng.choice([1, 10, 10000]))
-            time.sleep(rng.random() * 0.04)  # the race is of this time
+            time.sleep(rng.random() * 0.04)  # the width of the race window
             path.rename(mount.point / f"r{i}x")
             (mount.point / f"r{i}x").rename(path)
         for folder in (mount.point, node.ufs):
             for i in range(often(300)):
                 path = folder / f"r{i}"
-                wait_until(path.exists, f"{path} is there")
+                wait_until(path.exists, f"{path} exists")
                 piece = f"content of {i} ".encode()
                 data = path.read_bytes()
                 assert data and data == piece * (len(data) // len(piece)), path
@@ -357,16 +358,16 @@ def write_or_fail(file):
 
 
 def count_waiting(process):
-    """Its threads that wait for a file system in user space."""
+    """Return the number of the process's threads that wait for a FUSE reply."""
     try:
         return sum(place.read_text(encoding="ascii") == "request_wait_answer"
                    for place in Path(f"/proc/{process.pid}/task").glob("*/wchan"))
     except (FileNotFoundError, ProcessLookupError):
-        return 0  # a thread has just ended: look again
+        return 0  # a thread just exited; the caller retries
 
 
-def test_a_dead_under_file_system_holds_up_no_other_write(make_node):
-    """It is a mount of another cluster that stands still."""
+def test_a_hung_ufs_does_not_block_other_writes(make_node):
+    """The UFS is a stopped FUSE mount of another cluster."""
     other = make_node().start()
     node = make_node({"alluxio.worker.network.block.writer.threads.max": 2}).start()
     with mounted(other, options=["no_passthrough"]) as dead, \
@@ -381,7 +382,7 @@ def test_a_dead_under_file_system_holds_up_no_other_write(make_node):
         try:
             for writer in writers:
                 writer.start()
-            wait_until(lambda: count_waiting(node.worker) >= 2, "the worker waits for it")
+            wait_until(lambda: count_waiting(node.worker) >= 2, "the worker's threads block on the UFS")
             subprocess.run(["cp", "/etc/passwd", cached.point / "f"], check=True, timeout=60)
         finally:
             dead.daemon.kill()

@@ -1,4 +1,5 @@
-"""Who opens, looks or lists after another client's change has succeeded sees it: on every kind of mount."""
+"""Once a change has succeeded, open, stat and readdir on other clients see it, on every kind of
+mount."""
 
 import errno
 import mmap
@@ -35,23 +36,24 @@ def writer_and_reader(node, reader="passthrough", write_type="ASYNC_THROUGH"):
 
 
 def content(number):
-    """Of another length each time, in turn longer and shorter than a page."""
+    """Return data whose length varies with `number`, alternately longer and shorter than a page."""
     return b"%d " % number * (10 if number % 2 else 20000 + number)
 
 
-def look_at(path):
-    """What a reader knows of the file afterwards is old with the next change."""
+def stat_and_read(path):
+    """Return the file's size and data. This fills the caches that the next change must
+    invalidate."""
     with open(path, "rb") as file:
         return os.stat(path).st_size, file.read()
 
 
 @pytest.mark.parametrize("reader", READERS)
-def test_who_opens_after_the_writer_has_closed_sees_everything(node, reader):
+def test_close_to_open_consistency(node, reader):
     for write_type in TYPES:
         with writer_and_reader(node, reader, write_type) as (here, there):
             (here / "f").write_bytes(content(0))
             for number in range(1, 9):
-                look_at(there / "f")
+                stat_and_read(there / "f")
                 if number % 3 == 0:
                     (here / "new").write_bytes(content(number))
                     os.replace(here / "new", here / "f")
@@ -66,19 +68,19 @@ def test_who_opens_after_the_writer_has_closed_sees_everything(node, reader):
             (here / "f").unlink()
 
 
-def test_what_a_command_finds_changed_in_the_store_is_seen_by_mounts(node):
+def test_mounts_see_ufs_changes_found_by_a_metadata_sync(node):
     with mounted(node, options=["no_passthrough"]) as mount:
         (node.ufs / "d").mkdir()
         (node.ufs / "d/f").write_bytes(content(0))
         for number in range(1, 9):
-            look_at(mount.point / "d/f")
+            stat_and_read(mount.point / "d/f")
             (node.ufs / "d/f").write_bytes(content(number))
             node.alluxio("fs", "ls", "-f", "/d")
-            assert look_at(mount.point / "d/f") == (len(content(number)), content(number))
+            assert stat_and_read(mount.point / "d/f") == (len(content(number)), content(number))
 
 
 @pytest.mark.parametrize("reader", ["passthrough", "no_passthrough", "no_short_circuit"])
-def test_what_was_changed_in_the_store_is_read_whole(node, reader):
+def test_a_file_changed_in_the_ufs_is_read_in_full(node, reader):
     """This holds for a file that is not cached, so the mount must not prefetch it."""
     properties = [*READERS[reader].get("properties", ()), "alluxd.fuse.ahead.files.max=0"]
     with mounted(node, options=READERS[reader].get("options", ()), properties=properties) as mount:
@@ -93,8 +95,8 @@ def test_what_was_changed_in_the_store_is_read_whole(node, reader):
                 assert file.read() == content(number + 1)
 
 
-def test_a_partly_cached_file_that_was_changed_in_the_store_is_new_at_the_next_open(node):
-    length = 40 << 20  # more than is read ahead
+def test_a_partly_cached_file_changed_in_the_ufs_is_fresh_at_the_next_open(node):
+    length = 40 << 20  # larger than the readahead
     with open(node.ufs / "f", "wb") as stored:
         stored.truncate(length)
     with mounted(node) as mount:
@@ -112,14 +114,14 @@ def names(folder):
     return sorted(path.name for path in folder.iterdir())
 
 
-def test_names_and_attributes_are_others_at_once(node):
+def test_name_and_attribute_changes_are_visible_at_once(node):
     with writer_and_reader(node) as (here, there):
         for name in ("a", "b", "c"):
             (here / name).write_bytes(b"content of " + name.encode())
         (here / "d/e").mkdir(parents=True)
         (here / "d/e/f").write_bytes(b"deep")
         assert not (there / "new").exists()
-        assert look_at(there / "a") and look_at(there / "b") and look_at(there / "d/e/f")
+        assert stat_and_read(there / "a") and stat_and_read(there / "b") and stat_and_read(there / "d/e/f")
         with open(there / "a", "rb") as kept:
             (here / "a").unlink()
             assert not (there / "a").exists()
@@ -149,11 +151,11 @@ def test_names_and_attributes_are_others_at_once(node):
         assert names(there) == names(here) == ["b", "new"]
 
 
-def test_a_mount_that_stands_still_is_waited_for_once(node):
+def test_a_hung_mount_delays_only_one_change(node):
     with mounted(node, point="writer") as writer, mounted(node, point="reader") as reader:
         for name in ("a", "b"):
             (writer.point / name).write_bytes(b"old")
-            look_at(reader.point / name)
+            stat_and_read(reader.point / name)
         stop_process(reader.daemon)
         try:
             took = []
@@ -168,29 +170,29 @@ def test_a_mount_that_stands_still_is_waited_for_once(node):
         assert not (reader.point / "a").exists()
 
 
-def test_what_the_last_master_said_is_forgotten(node):
+def test_cached_metadata_is_dropped_when_the_master_restarts(node):
     with writer_and_reader(node) as (here, there):
         (here / "f").write_bytes(b"old")
         for number in range(3):
-            look_at(there / "f")
+            stat_and_read(there / "f")
             node.master.kill()
             node.start_master()
             (here / "f").write_bytes(content(number))
-            assert look_at(there / "f") == (len(content(number)), content(number))
+            assert stat_and_read(there / "f") == (len(content(number)), content(number))
 
 
-def test_what_is_completed_where_another_client_moved_it_is_seen(node):
+def test_a_file_committed_after_another_client_renamed_it_is_fresh(node):
     with writer_and_reader(node) as (here, there):
         (here / "f").write_bytes(content(0))
         with open(here / "f", "r+b") as file:
             file.truncate(8)
             os.rename(there / "f", there / "moved")
-            look_at(here / "moved")
-        assert look_at(here / "moved") == (8, content(0)[:8])
+            stat_and_read(here / "moved")
+        assert stat_and_read(here / "moved") == (8, content(0)[:8])
 
 
-def test_a_directory_that_takes_the_place_of_an_empty_one_is_seen(node):
-    """The empty one was lent to the mount that had just made it."""
+def test_a_directory_that_replaces_an_empty_one_is_visible(node):
+    """The empty directory is delegated to the mount that has just created it."""
     with writer_and_reader(node) as (here, there):
         for number in range(3):
             (here / f"full{number}/x").mkdir(parents=True)
@@ -203,7 +205,7 @@ def test_a_directory_that_takes_the_place_of_an_empty_one_is_seen(node):
 def test_unlink_removes_no_directory_that_another_mount_has_made(node):
     with writer_and_reader(node) as (here, there):
         (here / "x").write_bytes(b"x")
-        look_at(there / "x")
+        stat_and_read(there / "x")
         (here / "x").unlink()
         (here / "x").mkdir()
         with pytest.raises(IsADirectoryError):
@@ -215,7 +217,8 @@ OLD, NEW = b"o" * 5000, b"n" * 20000
 
 
 def poll(root, state, wrong):
-    """Reads the file that the state names, until that is negative. An odd state: its change has succeeded."""
+    """Read file number `state // 2` until the state is negative. An odd state means that the change
+    to the file has succeeded."""
     while (now := state.value) >= 0:
         try:
             found = (root / str(now // 2)).read_bytes()
@@ -229,8 +232,8 @@ def poll(root, state, wrong):
 
 
 @pytest.mark.parametrize("change, where", [("removed", "there"), ("renamed", "there"), ("rewritten", "here")])
-def test_who_opens_a_file_all_the_time_sees_its_change_and_no_zeros(node, change, where):
-    """Several at once, so that one is just opening it, or waits for a page, when it changes."""
+def test_concurrent_readers_see_a_change_and_never_zeros(node, change, where):
+    """With several readers, one is likely to be in open or waiting for a page during the change."""
     with writer_and_reader(node) as (here, there):
         state, wrong = multiprocessing.RawValue("q", 0), multiprocessing.SimpleQueue()
         readers = [multiprocessing.get_context("fork").Process(
@@ -250,7 +253,7 @@ def test_who_opens_a_file_all_the_time_sees_its_change_and_no_zeros(node, change
                 else:
                     path.write_bytes(NEW)
                 state.value = 2 * number + 1
-                time.sleep(0.003)  # for the readers
+                time.sleep(0.003)  # let the readers run
         finally:
             state.value = -1
             for reader in readers:
@@ -259,9 +262,9 @@ def test_who_opens_a_file_all_the_time_sees_its_change_and_no_zeros(node, change
         assert [reader.exitcode for reader in readers] == [0] * 3
 
 
-def sent(path, to):
-    """sendfile(2) goes by the length that the kernel has."""
-    file = os.open(path, os.O_RDONLY)  # open() would ask for it
+def read_by_sendfile(path, to):
+    """Copy `path` with sendfile(2), which uses the kernel's cached size, and return the data."""
+    file = os.open(path, os.O_RDONLY)  # Python's open() would call fstat
     try:
         with open(to, "wb") as copy:
             while os.sendfile(copy.fileno(), file, None, 1 << 20):
@@ -271,8 +274,9 @@ def sent(path, to):
     return to.read_bytes()
 
 
-def test_a_file_that_is_longer_in_the_store_by_now_is_never_cut(node):
-    """Where the kernel opens files by itself, the first read finds out. Then it is to be tried again."""
+def test_a_file_that_grew_in_the_ufs_is_never_read_short(node):
+    """If the kernel opens files without calling the mount, the first read detects the change and
+    fails with ESTALE. A retry succeeds."""
     elsewhere = READERS["no_short_circuit"]
     for kind, how in enumerate((elsewhere, {"options": ["ro"]}, {"options": ["ro"], **elsewhere})):
         with mounted(node, **how) as mount:
@@ -283,30 +287,30 @@ def test_a_file_that_is_longer_in_the_store_by_now_is_never_cut(node):
                 (node.ufs / path.name).write_bytes(b"n" * new)
                 if "options" in how:
                     with pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
-                        sent(path, node.directory / "copy")
+                        read_by_sendfile(path, node.directory / "copy")
                     assert path.stat().st_size == new
-                assert sent(path, node.directory / "copy") == b"n" * new
+                assert read_by_sendfile(path, node.directory / "copy") == b"n" * new
 
 
 @pytest.mark.parametrize("reader", ["passthrough", "no_short_circuit"])
-def test_who_never_asks_for_the_length_gets_all_of_a_longer_file(node, reader):
+def test_a_reader_that_never_calls_stat_gets_all_of_a_grown_file(node, reader):
     with writer_and_reader(node, reader) as (here, there):
         for name, flags, longer in (("rewritten", "wb", NEW), ("appended", "ab", OLD + NEW)):
             (here / name).write_bytes(OLD)
-            look_at(there / name)
+            stat_and_read(there / name)
             with open(here / name, flags) as file:
                 file.write(NEW)
-            assert sent(there / name, node.directory / name) == longer
+            assert read_by_sendfile(there / name, node.directory / name) == longer
 
 
-def test_a_rewriting_that_finds_no_room_leaves_no_unfinished_file(make_node):
+def test_a_rewrite_that_runs_out_of_space_leaves_no_incomplete_file(make_node):
     node = make_node({"alluxio.worker.ramdisk.size": "4MB",  # less than a block
                       "alluxio.worker.free.space.timeout": "200ms"}).start()
     (node.ufs / "f").write_bytes(OLD)
     with mounted(node, properties=["alluxio.user.short.circuit.enabled=false",
                                    "alluxio.user.file.writetype.default=MUST_CACHE"]) as mount:
-        (mount.point / "f").write_bytes(NEW)  # room is counted by what is written
+        (mount.point / "f").write_bytes(NEW)  # only the bytes written count against the capacity
         assert (mount.point / "f").read_bytes() == NEW
         with pytest.raises(OSError, match="No space"):
             (mount.point / "f").write_bytes(bytes(5 << 20))
-        wait_until(lambda: "completed=true" in node.alluxio("fs", "stat", "/f").stdout, "it is complete")
+        wait_until(lambda: "completed=true" in node.alluxio("fs", "stat", "/f").stdout, "the file is complete")

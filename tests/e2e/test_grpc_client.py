@@ -21,8 +21,8 @@ import pytest
 from conftest import binaries, free_ports, stop_process, wait_until
 
 PROBE = Path(os.environ.get("RPC_PROBE_CLIENT", binaries().parent / "tests/rpc_probe_client"))
-ANSWER_S = 60  # longest wait for one command, sanitizers included
-# A server may stand still for some seconds: the client's own limits are 5 s.
+ANSWER_S = 60  # timeout for one command, long enough for sanitizer builds
+# A test server may stall for several seconds, and the client's default timeouts are 5 s.
 PATIENCE = ("alluxio.network.connection.health.check.timeout=15s",
             "alluxio.user.network.streaming.keepalive.timeout=15s")
 
@@ -31,7 +31,7 @@ if not PROBE.exists():
 
 
 def crc32c(data, crc=0):
-    """Only for small data: bit by bit."""
+    """Compute CRC-32C bit by bit. Too slow for large data."""
     crc ^= 0xFFFFFFFF
     for byte in data:
         crc ^= byte
@@ -41,7 +41,7 @@ def crc32c(data, crc=0):
 
 
 def pattern(size):
-    """What the probe sends."""
+    """Return the payload that the probe sends."""
     return bytes((i * 7 + i // 251) & 0xFF for i in range(size))
 
 
@@ -78,14 +78,14 @@ class Probe:
         return self.answer()
 
     def finish(self):
-        """Ends by itself and reports no leak, race or other error of a sanitizer."""
+        """Close stdin and check for a clean exit, with no sanitizer error."""
         self.process.stdin.close()
         assert self.process.wait(ANSWER_S) == 0
 
 
 @pytest.fixture
 def probe():
-    """Makes probes; each must end cleanly."""
+    """A factory of probes. Each must exit cleanly."""
     probes = []
 
     def make(*args, **kwargs):
@@ -98,7 +98,7 @@ def probe():
 
 
 class Services:
-    """Handlers of the test server; what they saw is in attributes."""
+    """Handlers of the test server. They record what they receive in attributes."""
 
     def __init__(self):
         self.sasl_messages = []
@@ -121,8 +121,8 @@ class Services:
     def hang(self, request, context):
         self.deadlines.append(context.time_remaining())
         if not context.add_callback(self.cancelled.set):
-            self.cancelled.set()  # it has ended already
-        self.release.wait()  # by itself it never ends
+            self.cancelled.set()  # the call has already ended
+        self.release.wait()  # blocks until the fixture releases it
         return request
 
     def bidi(self, requests, context):
@@ -133,8 +133,8 @@ class Services:
         return f"{len(messages)} {sum(map(len, messages))}".encode()
 
     def chunks(self, requests, context):
-        """COUNT,BYTES[,mixed]: messages with field 1; mixed: other fields around it, and empty
-        messages."""
+        """For the request COUNT,BYTES[,mixed], send COUNT messages with BYTES in field 1. With
+        "mixed", add other fields around it, and empty messages."""
         request = next(iter(requests)).decode().split(",")
         body = pattern(int(request[1]))
         for _ in range(int(request[0])):
@@ -211,7 +211,7 @@ def server(services):
 
 @pytest.mark.parametrize("group", ["rpc", "streaming"])
 @pytest.mark.parametrize("size", [0, 1, 5, 16379, 16384, 100_000, 3_000_000])
-def test_unary_brings_the_message_and_its_answer(server, probe, group, size):
+def test_unary_echo(server, probe, group, size):
     expected = crc32c(pattern(size)) if size <= 100_000 else None
     answer = probe(server, group).ask(f"unary /test.Test/echo {size} 20000 1 0").split()
     assert answer[:2] == ["OK", str(size)]
@@ -226,7 +226,7 @@ def test_blocking_unary_unpacks_the_reply(server, probe):
     assert probe(server).ask("version 1") == "OK 2"
 
 
-def test_status_and_message_come_decoded(server, probe):
+def test_status_and_message_are_decoded(server, probe):
     assert (probe(server).ask("unary /test.Test/fail 1 20000 1 0")
             == 'FAILED_PRECONDITION 100 % wrong: ü, "tab\t"')
 
@@ -259,7 +259,7 @@ def test_messages_of_50_mb_go_both_ways(server, probe, group):
 @pytest.mark.parametrize("group", ["rpc", "streaming"])
 @pytest.mark.parametrize("capacity,minimum", [(1000, 1), (4096, 4096), (300_000, 300_000),
                                               (1_000_000, 1), (4_000_000, 4_000_000)])
-def test_fill_lays_the_field_of_all_messages_end_to_end(server, probe, group, capacity, minimum):
+def test_fill_concatenates_the_field_of_all_messages(server, probe, group, capacity, minimum):
     plain = probe(server, group)
     total = 20 * 30_000
     crc = 0
@@ -280,27 +280,27 @@ def test_fill_of_large_messages_is_the_same_by_every_path(server, probe, capacit
     assert answers.pop().startswith("OK bytes=30000000 ")
 
 
-def test_a_cancelled_call_ends_at_once_and_the_server_knows(server, services, probe):
+def test_a_cancelled_call_ends_at_once_on_both_sides(server, services, probe):
     running = probe(server)
-    for after_ms in (200, 10000):  # the first may be cancelled before they are sent
+    for after_ms in (200, 10000):  # the first calls may be cancelled before they are sent
         before = time.monotonic()
         assert running.ask(f"unary /test.Test/hang 1 0 10 {after_ms}").startswith("CANCELLED ")
         assert time.monotonic() - before < after_ms / 1000 + 20
         if services.cancelled.wait(5):
             break
-    wait_until(services.cancelled.is_set, "the server hears of the cancel")
+    wait_until(services.cancelled.is_set, "the server sees the cancellation")
     assert running.ask("unary /test.Test/echo 10 20000 1 0").startswith("OK 10 ")
 
 
-def test_a_deadline_ends_the_call_and_is_told_to_the_server(server, services, probe):
+def test_a_deadline_ends_the_call_and_is_sent_to_the_server(server, services, probe):
     running = probe(server)
-    for timeout_s in (1.5, 15):  # the first may be over before the server begins with it
+    for timeout_s in (1.5, 15):  # the first deadline may expire before the handler runs
         answer = running.ask(f"unary /test.Test/hang 1 {timeout_s * 1000:.0f} 1 0")
         assert answer.startswith("DEADLINE_EXCEEDED ")
         if any(services.deadlines):
             break
     assert 0 < max(services.deadlines) <= timeout_s
-    wait_until(services.cancelled.is_set, "the server hears of it")
+    wait_until(services.cancelled.is_set, "the server sees the cancellation")
 
 
 def test_a_stream_deadline_ends_the_stream(server, probe):
@@ -308,7 +308,7 @@ def test_a_stream_deadline_ends_the_stream(server, probe):
     running.ask("open /test.Test/bidi 300")
     answer = running.ask("recv 20000")
     assert answer.startswith("DEADLINE_EXCEEDED posix=0 ")
-    assert running.ask("recv 20000") == answer  # the end stays the end
+    assert running.ask("recv 20000") == answer  # the final status is sticky
     assert running.ask("send x").startswith("DEADLINE_EXCEEDED ")
 
 
@@ -329,10 +329,10 @@ def test_closing_a_stream_cancels_it_at_the_server(server, services, probe):
     running.ask("open /test.Test/endless 0")
     assert running.ask("recv 20000").startswith("OK xxxx")
     assert running.ask("close") == "OK"
-    wait_until(services.cancelled.is_set, "the server hears of it")
+    wait_until(services.cancelled.is_set, "the server sees the cancellation")
 
 
-def test_a_sender_waits_while_the_server_takes_nothing(server, probe):
+def test_a_sender_blocks_while_the_server_does_not_read(server, probe):
     running = probe(server)
     running.ask("open /test.Test/endless 0")  # never reads its requests
     answer = running.ask("flood 100000 300").split()
@@ -340,7 +340,7 @@ def test_a_sender_waits_while_the_server_takes_nothing(server, probe):
     assert 40 <= int(answer[2].split("=")[1]) < 20000
 
 
-def test_the_channel_authenticates_once_and_names_itself_on_each_call(server, services, probe):
+def test_the_channel_authenticates_once_and_sends_its_id_with_each_call(server, services, probe):
     running = probe(server, auth="auth", settings=["alluxio.security.login.username=ann"])
     for _ in range(3):
         assert running.ask("unary /test.Test/echo 1 20000 2 0").startswith("OK 2 ")
@@ -355,7 +355,7 @@ def test_the_channel_authenticates_once_and_names_itself_on_each_call(server, se
     assert services.sasl_running == 1
 
 
-def test_a_new_channel_authenticates_anew(server, services, probe):
+def test_a_new_channel_authenticates_again(server, services, probe):
     running = probe(server, auth="auth")
     running.ask("unary /test.Test/echo 1 20000 1 0")
     running.ask("reopen")
@@ -364,7 +364,7 @@ def test_a_new_channel_authenticates_anew(server, services, probe):
     wait_until(lambda: services.sasl_running == 1, "the first channel's stream is closed")
 
 
-def test_after_unauthenticated_the_next_call_authenticates_anew(server, services, probe):
+def test_after_unauthenticated_the_next_call_authenticates_again(server, services, probe):
     running = probe(server, auth="auth")
     running.ask("unary /test.Test/echo 1 20000 1 0")
     services.refuse_ids.add(services.channel_ids[0])
@@ -405,7 +405,7 @@ def test_an_unknown_host_is_unavailable(probe):
     assert answer.startswith("UNAVAILABLE looking up no-such-host.invalid:1")
 
 
-# --- The server goes away and comes back ---
+# --- Server failure and restart ---
 
 
 def test_a_refused_connection_fails_at_once_and_names_the_address(probe):
@@ -430,12 +430,12 @@ server.wait_for_termination()
 
 
 def own_address():
-    """Where a server can be started again: nobody else takes the port meanwhile."""
+    """Return an address with a reserved port, so that a server can be restarted on it."""
     return f"127.0.0.1:{free_ports(1)[0]}"
 
 
 def start_server_process(address):
-    """A server that can be killed."""
+    """Start a server in its own process, so that it can be killed."""
     process = subprocess.Popen(
         [sys.executable, "-c",
          SERVER_PROGRAM.format(folder=str(Path(__file__).parent), address=address)],
@@ -443,7 +443,7 @@ def start_server_process(address):
     return process, process.stdout.readline().strip()
 
 
-def test_a_server_killed_in_mid_call_is_unavailable_and_found_again(probe):
+def test_a_killed_server_is_unavailable_until_restarted(probe):
     process, address = start_server_process(own_address())
     running = probe(address, auth="auth")
     assert running.ask("unary /test.Test/echo 9 20000 1 0").startswith("OK ")
@@ -451,7 +451,7 @@ def test_a_server_killed_in_mid_call_is_unavailable_and_found_again(probe):
     running.ask("send hello")
     assert running.ask("recv 20000") == "OK hello"
     running.start("unary /test.Test/hang 9 0 20 0")
-    time.sleep(0.3)  # calls that have not begun must end as well
+    time.sleep(0.3)  # calls that have not started must fail as well
     process.kill()
     process.wait()
     answer = running.answer()
@@ -470,8 +470,8 @@ def test_a_stopped_server_is_found_by_keepalive(probe):
     running = probe(address, settings=["alluxio.user.network.rpc.keepalive.time=200ms",
                                        "alluxio.user.network.rpc.keepalive.timeout=300ms"])
 
-    def is_found():  # the connection may have been lost before, to a server that was only slow
-        wait_until(lambda: running.ask("unary /test.Test/echo 9 20000 1 0").startswith("OK "), "it serves")
+    def is_found():  # a merely slow server may have lost the connection earlier
+        wait_until(lambda: running.ask("unary /test.Test/echo 9 20000 1 0").startswith("OK "), "the server replies")
         stop_process(process)
         answer = running.ask("unary /test.Test/echo 9 0 1 0")
         process.send_signal(signal.SIGCONT)
@@ -485,7 +485,7 @@ def test_a_stopped_server_is_found_by_keepalive(probe):
         process.wait()
 
 
-def test_goaway_lets_running_calls_end_and_new_ones_connect_anew(services, probe):
+def test_goaway_lets_running_calls_finish_and_new_ones_reconnect(services, probe):
     server, address = start_server(services, own_address())
     running = probe(address, auth="auth")
     running.ask("open /test.Test/bidi 0")
@@ -493,14 +493,14 @@ def test_goaway_lets_running_calls_end_and_new_ones_connect_anew(services, probe
     assert running.ask("recv 20000") == "OK one"
     stopped = server.stop(30)  # GOAWAY; the stream may go on
 
-    def start_other():  # the first gives its port back from another thread
+    def start_other():  # the first server releases its port from another thread
         with contextlib.suppress(RuntimeError):
             return start_server(services, address)
         return None
 
     other, _ = wait_until(start_other, "the port is free")
-    # A call may still meet the first server, before its GOAWAY has come.
-    wait_until(lambda: running.ask("unary /test.Test/echo 9 20000 1 0").startswith("OK "), "it connects anew")
+    # A call may still reach the first server before its GOAWAY arrives.
+    wait_until(lambda: running.ask("unary /test.Test/echo 9 20000 1 0").startswith("OK "), "the client reconnects")
     running.ask("send two")
     assert running.ask("recv 20000") == "OK two"
     running.ask("half_close")
@@ -536,8 +536,8 @@ def message(body, flag=0):
 
 
 class RawServer:
-    """Accepts connections; each gets SETTINGS unless told otherwise, then, for its first request,
-    what answer(stream) says: bytes to send, None to close, or "hang"."""
+    """A scripted HTTP/2 server. Sends `greeting` (SETTINGS by default) on each connection. For a
+    request, answer(stream) returns the bytes to send, None to close, or "hang"."""
 
     def __init__(self, answer, greeting=frame(SETTINGS, 0, 0), linger=True):
         self.answer, self.greeting, self.linger = answer, greeting, linger
@@ -607,7 +607,7 @@ def raw():
 
 
 def respond(*frames):
-    """An answer made of (kind, flags, payload)."""
+    """Return an answer function that sends the given (kind, flags, payload) frames."""
     return lambda stream: b"".join(frame(kind, flags, stream, payload)
                                    for kind, flags, payload in frames)
 
@@ -660,17 +660,17 @@ BAD_ANSWERS = {
 
 
 @pytest.mark.parametrize("name", BAD_ANSWERS)
-def test_a_bad_answer_is_an_error_and_the_next_call_works(raw, probe, name):
+def test_a_bad_response_is_an_error_and_the_next_call_works(raw, probe, name):
     answer, codes = BAD_ANSWERS[name]
-    turns = iter([answer])
-    server = raw(lambda stream: next(turns, GOOD)(stream))
+    pending_answers = iter([answer])
+    server = raw(lambda stream: next(pending_answers, GOOD)(stream))
     running = probe(server.address)
     assert running.ask(ECHO).split()[0] in ([codes] if isinstance(codes, str) else codes)
-    # A closed connection may not have been noticed yet: the call after that finds a new one.
+    # The client may not have noticed the closed connection yet. The next call then reconnects.
     assert running.ask(ECHO).startswith("OK 4 ") or running.ask(ECHO).startswith("OK 4 ")
 
 
-def test_padded_data_is_taken_without_its_padding(raw, probe):
+def test_padding_is_stripped_from_data_frames(raw, probe):
     body = message(b"fine")
     server = raw(respond((HEADERS, END_HEADERS, OK_HEADERS),
                          (DATA, PADDED, b"\x20" + body + bytes(32)),
@@ -678,7 +678,7 @@ def test_padded_data_is_taken_without_its_padding(raw, probe):
     assert probe(server.address).ask(ECHO) == f"OK 4 {crc32c(b'fine'):08x}"
 
 
-def test_a_message_cut_into_single_bytes_is_put_together(raw, probe):
+def test_a_message_split_into_single_bytes_is_reassembled(raw, probe):
     pieces = [(DATA, 0, bytes([byte])) for byte in message(b"fine")]
     server = raw(respond((HEADERS, END_HEADERS, OK_HEADERS), *pieces,
                          (HEADERS, END_HEADERS | END_STREAM, TRAILERS)))
@@ -688,11 +688,11 @@ def test_a_message_cut_into_single_bytes_is_put_together(raw, probe):
 @pytest.mark.parametrize("field", [
     b"\x0a\x7fshort",        # longer than its message
     b"\x0a",                 # without a length
-    b"\x0a\x80",             # a length cut short
+    b"\x0a\x80",             # a truncated length
     b"\x08",                 # a varint missing
-    b"\x0b",                 # a wire type of old
+    b"\x0b",                 # a deprecated wire type
     b"\x09\x01",             # eight bytes missing
-    b"\xff" * 11,            # no varint is so long
+    b"\xff" * 11,            # an overlong varint
 ])
 def test_fill_refuses_a_malformed_message(raw, probe, field):
     server = raw(respond((HEADERS, END_HEADERS, OK_HEADERS), (DATA, 0, message(field)),
@@ -701,7 +701,7 @@ def test_fill_refuses_a_malformed_message(raw, probe, field):
         "fill /test.Test/chunks x 1000 1").startswith("INTERNAL ")
 
 
-def test_a_stream_cut_within_a_message_is_an_error(raw, probe):
+def test_a_stream_that_ends_within_a_message_is_an_error(raw, probe):
     server = raw(respond((HEADERS, END_HEADERS, OK_HEADERS), (DATA, 0, message(b"\x0a\x04ab")[:-1]),
                          (HEADERS, END_HEADERS | END_STREAM, TRAILERS)))
     running = probe(server.address, "streaming")
@@ -716,14 +716,14 @@ def test_a_server_that_never_answers_ends_by_deadline(raw, probe):
     def streams(wanted):
         return {stream for kind, _, stream, _ in server.received if kind == wanted}
 
-    for timeout_ms in (300, 10000):  # the first may be over before they are sent
+    for timeout_ms in (300, 10000):  # the first deadline may expire before the calls are sent
         assert running.ask(f"unary /test.Test/echo 9 {timeout_ms} 5 0").startswith("DEADLINE_EXCEEDED ")
         if len(streams(HEADERS)) == 5:
             break
-    wait_until(lambda: len(streams(RST)) >= 5 and streams(RST) == streams(HEADERS), "each is reset")
+    wait_until(lambda: len(streams(RST)) >= 5 and streams(RST) == streams(HEADERS), "every stream is reset")
 
 
-def test_a_peer_that_accepts_and_says_nothing_is_unavailable(raw, probe):
+def test_a_peer_that_accepts_but_sends_nothing_is_unavailable(raw, probe):
     server = raw(lambda stream: "hang", greeting=b"")
     server._serve = lambda connection: time.sleep(ANSWER_S)
     running = probe(server.address,
@@ -740,8 +740,8 @@ def test_an_authentication_without_an_answer_is_unavailable(raw, probe):
     assert answer.startswith("UNAVAILABLE authenticating user ")
 
 
-def test_a_call_is_kept_back_while_the_server_allows_no_more_streams(raw, probe):
-    """Also: such a call can be cancelled before it was ever sent."""
+def test_a_call_is_queued_at_the_concurrent_stream_limit(raw, probe):
+    """A queued call can also be cancelled before it is sent."""
     one = frame(SETTINGS, 0, 0, struct.pack(">HI", 3, 1))
     server = raw(lambda stream: "hang", greeting=one)
     running = probe(server.address)
@@ -755,8 +755,8 @@ def test_a_call_is_kept_back_while_the_server_allows_no_more_streams(raw, probe)
     assert running.ask(ECHO).startswith("OK 4 ")
 
 
-def test_an_answer_before_the_request_is_whole_resets_the_rest(raw, probe):
-    """The server's window is 65,535 bytes and stays so: a larger request cannot be sent whole."""
+def test_an_early_response_resets_the_unfinished_request(raw, probe):
+    """The server's window stays at 65,535 bytes, so a larger request cannot be sent in full."""
     server = raw(lambda stream: "hang")
     early = respond((HEADERS, END_HEADERS | END_STREAM, OK_HEADERS + fields(
         ("grpc-status", "9"), ("grpc-message", "too much"))))
@@ -767,7 +767,7 @@ def test_an_answer_before_the_request_is_whole_resets_the_rest(raw, probe):
     stream = next(s for kind, _, s, _ in server.received if kind == HEADERS)
     server.connections[0].sendall(early(stream))
     assert running.answer() == "FAILED_PRECONDITION too much"
-    wait_until(lambda: any(kind == RST for kind, *_ in server.received), "the reset")
+    wait_until(lambda: any(kind == RST for kind, *_ in server.received), "the stream is reset")
 
 
 def test_the_client_announces_large_windows_and_frames(raw, probe):

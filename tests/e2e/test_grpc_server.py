@@ -18,7 +18,7 @@ import pytest
 from conftest import binaries, often, wait_until
 
 SERVER = Path(os.environ.get("RPC_ECHO_SERVER", binaries().parent / "tests/rpc_echo_server"))
-CALL_S = 120  # the longest any call may take, sanitizers included
+CALL_S = 120  # timeout for any call, long enough for sanitizer builds
 FILE_BYTES = 64 << 20
 
 if not SERVER.exists():
@@ -35,13 +35,13 @@ class Server:
         self.address = f"127.0.0.1:{self.port}"
 
     def channel(self, address=None):
-        # A channel of its own, not one of the process-wide pool of connections.
+        # A private connection, not one from the process-wide pool.
         return grpc.insecure_channel(address or self.address, options=[
             ("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1),
             ("grpc.use_local_subchannel_pool", 1)])
 
     def finish(self):
-        """Ends by itself and reports no leak, race or other error of a sanitizer."""
+        """Close stdin and check for a clean exit, with no sanitizer error."""
         self.process.stdin.close()
         assert self.process.wait(CALL_S) == 0
 
@@ -138,24 +138,24 @@ def test_compression_is_refused_clearly(server):
 
 
 def test_a_deadline_ends_the_call_on_both_sides():
-    running = Server()  # of its own: others count the ends of their calls
+    running = Server()  # a separate server, since other tests count cancellations
     with running.channel() as channel:
         unary(channel, "Unary")
 
-        def seen():  # a call that is over before it was sent has no handler
+        def seen():  # a call that expires before it is sent never reaches a handler
             fails(grpc.StatusCode.DEADLINE_EXCEEDED,
                   lambda: unary(channel, "Slow", b"60000", timeout=0.05))
             return counts(channel)[1] > 0
-        wait_until(seen, "the handler saw the end")
+        wait_until(seen, "the handler sees the cancellation")
     running.finish()
 
 
 def test_a_cancelled_call_is_cancelled_in_the_handler(channel):
     before = counts(channel)[1]
     call = channel.unary_unary("/echo.Echo/Slow").future(b"60000", timeout=CALL_S)
-    unary(channel, "Unary")  # the one before it on the connection has arrived too
+    unary(channel, "Unary")  # the earlier call on this connection has now arrived too
     call.cancel()
-    wait_until(lambda: counts(channel)[1] == before + 1, "the handler saw the end")
+    wait_until(lambda: counts(channel)[1] == before + 1, "the handler sees the cancellation")
 
 
 # --- Streams ---
@@ -183,7 +183,7 @@ def test_a_server_stream_of_100_mb_arrives_whole(channel, mode):
 
 
 def test_parts_are_released_once_each():
-    running = Server()  # of its own: the last parts of another test may be released only now
+    running = Server()  # a separate server, since another test's parts may be released late
     with running.channel() as channel:
         assert len(list(stream(channel, b"50 70000 1"))) == 50
         wait_until(lambda: counts(channel)[0] == 50, "all parts are released")
@@ -199,13 +199,13 @@ def test_a_file_shorter_than_promised_is_data_loss(channel):
 
 
 def test_a_stream_that_is_not_read_is_cancelled(server):
-    """The client stops reading: the server stops producing; then it cancels."""
+    """The client stops reading, which stops the server's producer, and then cancels."""
     with server.channel() as channel, server.channel() as other:
         before = counts(other)[1]
         call = stream(channel, b"100000 1000000 1")
         next(iter(call))
         call.cancel()
-        wait_until(lambda: counts(other)[1] == before + 1, "the handler saw the end")
+        wait_until(lambda: counts(other)[1] == before + 1, "the handler sees the cancellation")
 
 
 def test_a_closed_channel_cancels_its_streams(server):
@@ -216,12 +216,12 @@ def test_a_closed_channel_cancels_its_streams(server):
         for call in calls:
             next(iter(call))
         channel.close()
-        wait_until(lambda: counts(other)[1] == before + 8, "the handlers saw the end")
+        wait_until(lambda: counts(other)[1] == before + 8, "the handlers see the cancellation")
 
 
 @pytest.mark.parametrize("method", ["ClientStream", "Manual"])
 def test_a_client_stream_is_summed(channel, method):
-    """Also of messages that are larger than half of the window of 2 MiB, or than all of it."""
+    """Includes messages larger than half of the 2 MiB window, and larger than all of it."""
     call = channel.stream_unary(f"/echo.Echo/{method}")
     for size, count in ((100_000, 300), ((1 << 20) + 17, 30), (3_000_000, 10)):
         answer = call(iter([b"x" * size] * count), timeout=CALL_S)
@@ -242,7 +242,7 @@ def test_an_early_error_ends_a_client_that_still_sends(channel):
     assert details == "enough"
 
 
-def test_streams_of_one_connection_take_turns(channel):
+def test_streams_share_a_connection_fairly(channel):
     """A long read does not starve one that began later."""
     long = stream(channel, b"2000 1000000 1")
     next(iter(long))
@@ -279,7 +279,7 @@ def test_1000_idle_connections_cost_16_kib_each_at_most(server):
             sockets[-1].sendall(preface)
         for each in sockets:
             assert each.recv(9)  # its SETTINGS: the connection is served
-        if "ALLUXD_SLOW" not in os.environ:  # the sanitizers have memory of their own
+        if "ALLUXD_SLOW" not in os.environ:  # sanitizers add memory overhead
             assert resident() - before < 16 * 1000
         with server.channel() as channel:
             assert unary(channel, "Unary", b"x") == b"x"
@@ -363,7 +363,7 @@ def test_calls_need_an_authenticated_channel(authenticating):
         login = Login(channel, sasl_message(channel_id, "alice"))
         assert login.answer() == b"\x08\x01"  # SUCCESS, and no field `message`
         assert user_of(channel, channel_id) == b"alice"
-        # Another connection may use the channel, an open method needs none.
+        # Another connection may use the channel id. An open method needs none.
         with authenticating.channel() as other:
             assert user_of(other, channel_id) == b"alice"
             assert unary(other, "Open").split(b"|")[0] == b""
@@ -428,12 +428,12 @@ def test_without_authentication_there_is_no_such_service(channel):
     login.end.set()
 
 
-def test_service_versions_are_told_without_login(authenticating):
+def test_service_versions_need_no_login(authenticating):
     path = "/alluxio.grpc.version.ServiceVersionClientService/getServiceVersion"
     with authenticating.channel() as channel:
-        ask = channel.unary_unary(path)
-        assert ask(b"\x08\x01", timeout=CALL_S) == b"\x08\x02"
-        assert ask(b"\x08\x01\x10\x01", timeout=CALL_S) == b"\x08\x02"
-        assert ask(b"", timeout=CALL_S) == b"\x08" + b"\xff" * 9 + b"\x01"  # -1
-        assert fails(grpc.StatusCode.NOT_FOUND, lambda: ask(b"\x08\x02", timeout=CALL_S)) == \
+        get_version = channel.unary_unary(path)
+        assert get_version(b"\x08\x01", timeout=CALL_S) == b"\x08\x02"
+        assert get_version(b"\x08\x01\x10\x01", timeout=CALL_S) == b"\x08\x02"
+        assert get_version(b"", timeout=CALL_S) == b"\x08" + b"\xff" * 9 + b"\x01"  # -1
+        assert fails(grpc.StatusCode.NOT_FOUND, lambda: get_version(b"\x08\x02", timeout=CALL_S)) == \
             "Service FILE_SYSTEM_MASTER_WORKER_SERVICE is not found."

@@ -1,4 +1,4 @@
-"""A real HDFS below a node, by WebHDFS and by HttpFS."""
+"""A real HDFS as the UFS, through WebHDFS and HttpFS."""
 
 import json
 import os
@@ -30,7 +30,7 @@ def hdfs():
 
 @pytest.fixture
 def node(make_node, hdfs):
-    """With a directory of the HDFS on /hdfs, beside a local one."""
+    """A node with an HDFS directory mounted at /hdfs, and a local root UFS."""
     hdfs.ask("DELETE", "/data", "op=DELETE&recursive=true")
     hdfs.ask("PUT", "/data", "op=MKDIRS")
     node = make_node().start()
@@ -49,14 +49,15 @@ def names(hdfs, path):
 
 
 @pytest.mark.parametrize("kind", ["webhdfs", "httpfs"])
-def test_it_does_what_every_store_does(hdfs, kind):
+def test_hdfs_passes_the_ufs_suite(hdfs, kind):
     address = hdfs.httpfs if kind == "httpfs" else hdfs.webhdfs[0]
     hdfs.ask("PUT", f"/suite/{kind}", "op=MKDIRS")
     for _ in range(3):
         done = subprocess.run([*AHEAD, binaries().parent / "tests/ufs_test_ufs_suite", "--few",
                                f"{kind}://{address}/suite/{kind}"], stderr=subprocess.PIPE, text=True, check=False)
         print(done.stderr)
-        # A loaded machine may give the JVM no time for 15 s: then the store counts as away, as it should.
+        # On a loaded machine the JVM may stall for 15 s. The UFS then correctly counts as
+        # unavailable.
         if "no data transferred" not in done.stderr:
             break
     assert done.returncode == 0
@@ -77,13 +78,13 @@ def test_a_directory_is_changed_from_both_sides(hdfs, node):
         (data / "new").rename(data / "moved")
         wait_until(lambda: names(hdfs, "/data") == ["moved"] and
                    names(hdfs, "/data/moved") == ["empty", "small", "sub"] and
-                   names(hdfs, "/data/moved/sub") == ["large"], "all is in HDFS, where it belongs")
+                   names(hdfs, "/data/moved/sub") == ["large"], "everything is persisted under its final path")
         assert hdfs.ask("GET", "/data/moved/sub/large", "op=OPEN") == large
         assert status(hdfs, "/data/moved/empty")["permission"] == "700"
         small = status(hdfs, "/data/moved/small")
         assert (small["permission"], small["modificationTime"], small["owner"], small["group"]) == (
             "640", 1500000000000, "1234", "1234")
-        # Others replace one file by another of the same length, add and remove some.
+        # Out of band: replace a file with one of the same length, add one and remove one.
         hdfs.ask("PUT", "/data/moved/small", "op=CREATE&overwrite=true&data=true", b"SMALL")
         hdfs.ask("PUT", "/data/other/x", "op=CREATE&data=true", b"other")
         hdfs.ask("DELETE", "/data/moved/sub/large", "op=DELETE")
@@ -96,7 +97,7 @@ def test_a_directory_is_changed_from_both_sides(hdfs, node):
         assert names(hdfs, "/data") == ["other"] and names(hdfs, "/data/other") == []
 
 
-def test_every_write_type_keeps_its_promise(hdfs, node, tmp_path):
+def test_each_write_type_persists_as_specified(hdfs, node, tmp_path):
     source = tmp_path / "source"
     source.write_bytes(random_bytes(random.Random(2), 9_000_000))
     for write_type in ("MUST_CACHE", "CACHE_THROUGH", "THROUGH", "ASYNC_THROUGH"):
@@ -109,7 +110,7 @@ def test_every_write_type_keeps_its_promise(hdfs, node, tmp_path):
         assert (tmp_path / write_type).read_bytes() == source.read_bytes()
 
 
-def test_a_mount_that_cannot_be_says_why(hdfs, node):
+def test_mount_errors_name_the_cause(hdfs, node):
     def refused(uri, *options):
         done = node.alluxio("fs", "mount", *[word for option in options for word in ("--option", option)],
                             "/wrong", uri, check=False)
@@ -118,15 +119,15 @@ def test_a_mount_that_cannot_be_says_why(hdfs, node):
 
     site = f"alluxio.underfs.hdfs.configuration={hdfs.site}"
     assert "/absent" in refused("hdfs://cluster/absent", site)
-    told = refused("hdfs://cluster/other")
-    assert "no file of alluxio.underfs.hdfs.configuration knows the host" in told and "no address" in told
+    output = refused("hdfs://cluster/other")
+    assert "no file of alluxio.underfs.hdfs.configuration knows the host" in output and "no address" in output
     assert "/none.xml" in refused("hdfs://cluster/other", "alluxio.underfs.hdfs.configuration=/none.xml")
     hdfs.ask("PUT", "/file", "op=CREATE&overwrite=true&data=true", b"")
     assert "is not a directory" in refused("hdfs://cluster/file", site)
 
 
-def test_nobody_notices_that_a_name_node_dies(hdfs, node, tmp_path):
-    """The last test: it stays dead."""
+def test_name_node_failover_is_transparent(hdfs, node, tmp_path):
+    """Must be the last test: the NameNode is not restarted."""
     source = tmp_path / "source"
     source.write_bytes(random_bytes(random.Random(3), 100_000))
     done, over = [], threading.Event()

@@ -1,4 +1,4 @@
-"""Symbolic links are links: on the mount, in the store, in the namespace, and for clients that know none."""
+"""Symbolic links on a mount, in the UFS, in the namespace, and for clients without link support."""
 
 import errno
 import os
@@ -18,7 +18,7 @@ pytestmark = needs_fuse
 
 
 def tree(top):
-    """{path: type, mode, time, content} of all below, without following a link."""
+    """Return {path: (mode, mtime, content)} for everything below `top`, without following links."""
     found = {}
     for folder, folders, files in os.walk(top):
         for path in (os.path.join(folder, name) for name in folders + files):
@@ -33,7 +33,7 @@ def tree(top):
     return found
 
 
-def test_removing_a_tree_leaves_what_its_links_lead_to(node, mount):
+def test_removing_a_tree_keeps_the_targets_of_its_links(node, mount):
     outside = node.directory / "outside"
     inside = node.ufs / "shared"
     for folder in (outside, inside):
@@ -44,7 +44,7 @@ def test_removing_a_tree_leaves_what_its_links_lead_to(node, mount):
         (node.ufs / name / "inside").symlink_to("../shared")
         (node.ufs / name / "outside").symlink_to(outside)
         (node.ufs / name / "file").symlink_to("../shared/a.jpg")
-        (node.ufs / name / "bin" / "X11").symlink_to(".")  # every Debian has this one
+        (node.ufs / name / "bin" / "X11").symlink_to(".")  # every Debian system has this link
     shutil.rmtree(mount.point / "by_mount")
     assert "/by_command/bin/X11 -> ." in node.alluxio("fs", "ls", "-R", "/by_command").stdout
     for command in (["du", "/by_command"], ["count", "/by_command"], ["load", "/by_command"],
@@ -98,15 +98,15 @@ def test_a_link_is_made_read_renamed_and_removed(node, write_type):
             assert not (stored / "up").is_symlink()
             if write_type != "ASYNC_THROUGH":
                 assert os.readlink(stored / "long") == longest
-        (top / "g").write_text("longer text")  # the file's, not the link's
+        (top / "g").write_text("longer text")  # writes to the target
         assert (top / "g").is_symlink() and (top / "f").read_text() == "longer text"
-        if write_type == "MUST_CACHE":  # on demand, as files
+        if write_type == "MUST_CACHE":  # links are persisted on demand, like files
             node.alluxio("fs", "persist", "/d")
             assert os.readlink(node.ufs / "d" / "e" / "g") == "f"
 
 
-def test_another_mount_sees_at_once_where_a_link_leads_and_what_takes_its_place(node, mount):
-    """As where a new version of the data is put in place by `ln -sfn`."""
+def test_another_mount_sees_a_replaced_link_at_once(node, mount):
+    """As when `ln -sfn` switches to a new version of a data set."""
     with mounted(node, point="other") as other:
         here, there = mount.point / "now", other.point / "now"
         aside = mount.point / "aside"
@@ -160,7 +160,7 @@ def test_trees_with_links_are_copied_as_they_are(node, mount):
                               capture_output=True).stdout
 
 
-def test_the_namespace_follows_a_name_that_becomes_another_thing(node):
+def test_metadata_sync_follows_a_change_of_file_type(node):
     name, there = node.ufs / "x", node.ufs / "there"
     there.mkdir()
     (there / "f").write_text("behind")
@@ -182,7 +182,7 @@ def test_the_namespace_follows_a_name_that_becomes_another_thing(node):
         assert os.listdir(seen) == ["f"]
 
 
-def test_links_outlive_restarts_a_new_metastore_and_a_restore(node):
+def test_links_survive_restarts_a_new_metastore_and_a_restore(node):
     with mounted(node) as mount:
         (mount.point / "d").mkdir()
         (mount.point / "d" / "l").symlink_to("../somewhere else")
@@ -200,8 +200,8 @@ def test_links_outlive_restarts_a_new_metastore_and_a_restore(node):
     assert "/d/l -> ../somewhere else" in node.alluxio("fs", "ls", "/d").stdout
 
 
-def test_clients_that_know_no_links_see_what_they_lead_to(make_node):
-    """Alluxio's own: they send nothing of ours."""
+def test_clients_without_link_support_see_the_targets(make_node):
+    """Alluxio's own clients send none of our protocol extensions."""
     node = make_node({"alluxio.master.ttl.checker.interval": "100ms"}).start()
     proj, data = node.ufs / "proj", node.ufs / "data"
     (proj / "bin").mkdir(parents=True)
@@ -216,7 +216,7 @@ def test_clients_that_know_no_links_see_what_they_lead_to(make_node):
         "a": 4, "bin": "folder", "out": len("/etc/hostname"), "set": "folder", "stored": 4}
     assert listed["a"].path == "/proj/a" and listed["a"].ufsPath == str(data / "a")
     assert [info.path for info in root.list("/proj/set")] == ["/proj/set/a"]
-    assert root.list("/proj/bin") == []  # both lead back up, and so on for ever
+    assert root.list("/proj/bin") == []  # both links point to an ancestor and would loop
     assert [info.path for info in root.list("/proj", recursive=True)] == [
         "/proj/a", "/proj/bin", "/proj/out", "/proj/set", "/proj/stored"]
     assert root.status("/proj/set/a").fileId == root.status("/data/a").fileId
@@ -225,7 +225,8 @@ def test_clients_that_know_no_links_see_what_they_lead_to(make_node):
     assert "/proj/dead" in fails(grpc.StatusCode.NOT_FOUND, root.status, "/proj/dead")
     root.fs("CreateDirectory", path="/proj/set/new", options={"writeType": 3})
     assert (data / "new").is_dir()
-    root.fs("SetAttribute", path="/proj/a", options={"commonOptions": {"ttl": 0}})  # what expires is the link
+    # The link expires, not its target.
+    root.fs("SetAttribute", path="/proj/a", options={"commonOptions": {"ttl": 0}})
     wait_until(lambda: not (proj / "a").is_symlink(), "the link has expired")
     root.fs("Rename", path="/proj/set/new", dstPath="/proj/stored2")
     assert (proj / "stored2").is_dir()

@@ -1,4 +1,4 @@
-"""Listings of a mount while the directory changes, moves or goes."""
+"""Listings on a mount while the directory is changed, renamed or removed."""
 
 import ctypes
 import os
@@ -13,7 +13,7 @@ from mounts import mounted, needs_fuse
 
 pytestmark = needs_fuse
 
-COUNT = 2300  # the mount fetches 200, then a thousand at a time, and as many ahead
+COUNT = 2300  # the mount fetches 200 entries, then 1,000 at a time, and prefetches as many
 
 
 def fill(directory, count=COUNT):
@@ -24,7 +24,7 @@ def fill(directory, count=COUNT):
 
 
 class Directory:
-    """opendir(3), telldir(3) and the like, which Python has not."""
+    """Wraps opendir(3), telldir(3) and related calls, which Python lacks."""
 
     libc = ctypes.CDLL(None, use_errno=True)
     for name, result, arguments in (
@@ -47,7 +47,7 @@ class Directory:
         self.libc.closedir(self.handle)
 
     def read(self, count=None):
-        """The names that follow, without "." and ".."."""
+        """Return the next `count` names (default: all), without the dot entries."""
         names = []
         while count is None or len(names) < count:
             ctypes.set_errno(0)
@@ -75,13 +75,13 @@ def test_a_listing_follows_a_directory_that_another_client_renames(node, mount):
         first = begun.read(10)
         (other.point / "d").rename(other.point / "e")
         (other.point / "up").rename(other.point / "away")
-        (other.point / "d").mkdir()  # another one takes its place
+        (other.point / "d").mkdir()  # a new directory takes the old name
         (other.point / "d" / "9999").touch()
         assert first + begun.read() == names
         assert opened.read() == few
 
 
-def test_an_open_directory_stays_what_it_is_when_another_client_renames_it(node, mount):
+def test_a_directory_descriptor_survives_a_rename_by_another_client(node, mount):
     (mount.point / "d").mkdir()
     (mount.point / "d/f").write_text("content")
     opened = os.open(mount.point / "d", os.O_RDONLY)
@@ -99,7 +99,7 @@ def test_an_open_directory_stays_what_it_is_when_another_client_renames_it(node,
         os.close(opened)
 
 
-def test_a_directory_is_the_same_for_who_opened_it_before_and_after_it_moved(node, mount):
+def test_descriptors_from_before_and_after_a_rename_have_the_same_inode(node, mount):
     (mount.point / "d").mkdir()
     (mount.point / "d/f").touch()
     opened = []
@@ -114,8 +114,8 @@ def test_a_directory_is_the_same_for_who_opened_it_before_and_after_it_moved(nod
             os.close(each)
 
 
-def test_names_in_an_open_directory_are_its_own_wherever_another_client_moves_it(node, mount):
-    """Even when another one has its name by now."""
+def test_dir_fd_calls_follow_a_directory_that_another_client_renames(node, mount):
+    """Even if another directory has taken its name."""
     for name in ("d/sub", "other/sub"):
         (mount.point / name).mkdir(parents=True)
         for file in "abcdef":
@@ -144,8 +144,8 @@ def test_names_in_an_open_directory_are_its_own_wherever_another_client_moves_it
     os.close(opened)
 
 
-def test_a_directory_that_another_client_moves_can_be_looked_at(node, mount):
-    """As rm(1) and find(1) do it with each that they open."""
+def test_fstat_works_while_another_client_renames_the_parent(node, mount):
+    """rm(1) and find(1) call fstat on each directory that they open."""
     (mount.point / "d/sub").mkdir(parents=True)
     over = threading.Event()
     directory = os.open(mount.point / "d", os.O_RDONLY)
@@ -169,14 +169,14 @@ def test_a_directory_that_another_client_moves_can_be_looked_at(node, mount):
             os.close(directory)
 
 
-def test_a_tree_is_removed_wherever_another_client_moves_it(node, mount):
-    """Or rm(1) says that it could not: it looks for the tree itself by its first name in the end."""
+def test_rm_removes_a_tree_that_another_client_renames(node, mount):
+    """Or rm(1) reports a failure: its last step removes the top directory by its original name."""
     fill(mount.point / "d", 60)
     fill(mount.point / "d/sub", 20)
     with mounted(node, point="two") as two:
         names = ["d", "e"]
         with subprocess.Popen(["rm", "-r", "d"], cwd=mount.point, stderr=subprocess.DEVNULL) as rm:
-            wait_until(lambda: len(os.listdir(two.point / "d")) < 61, "it has begun")
+            wait_until(lambda: len(os.listdir(two.point / "d")) < 61, "rm has started")
             while rm.poll() is None:
                 try:
                     (two.point / names[0]).rename(two.point / names[1])
@@ -187,7 +187,7 @@ def test_a_tree_is_removed_wherever_another_client_moves_it(node, mount):
         assert left == [] or rm.returncode != 0
 
 
-def test_a_listing_of_what_was_removed_ends_and_of_a_store_that_went_fails(node, mount, tmp_path):
+def test_a_listing_ends_after_a_removal_and_fails_after_an_unmount(node, mount, tmp_path):
     names = fill(node.ufs / "d", 10)
     fill(tmp_path / "store")
     node.alluxio("fs", "mount", "/nested", str(tmp_path / "store"))
@@ -200,8 +200,9 @@ def test_a_listing_of_what_was_removed_ends_and_of_a_store_that_went_fails(node,
             unmounted.read()
 
 
-def test_a_listing_does_not_end_early_when_the_store_renames_the_directory(node, mount):
-    """What was not listed yet is there, by another name. Programs take ENOENT for the end."""
+def test_a_listing_does_not_end_early_after_a_rename_in_the_ufs(node, mount):
+    """The remaining entries still exist under another path. Programs treat ENOENT as the end of the
+    listing."""
     fill(node.ufs / "up" / "d")
     fill(node.ufs / "up2" / "d", 10)
     with Directory(mount.point / "up" / "d") as begun, Directory(mount.point / "up2" / "d") as opened:
@@ -218,8 +219,8 @@ def move(folder):
     (folder / "d").rename(folder / "moved")
 
 
-def test_the_first_listing_of_a_directory_is_whole_while_it_moves(node, mount):
-    """The master then asks the store, where the directory has its new name already."""
+def test_the_first_listing_is_complete_during_a_rename(node, mount):
+    """The master lists the UFS, where the directory may already have its new name."""
     for at in range(60):
         names = fill(node.ufs / f"{at}" / "d", 20)
         with Directory(mount.point / f"{at}" / "d") as listing:
@@ -230,8 +231,8 @@ def test_the_first_listing_of_a_directory_is_whole_while_it_moves(node, mount):
             mover.join()
 
 
-def test_a_place_in_a_listing_survives_what_is_removed_and_added(node, mount):
-    """As an NFS server reads: it opens the directory anew each time."""
+def test_a_listing_offset_survives_removals_and_additions(node, mount):
+    """Reads like an NFS server, which reopens the directory for each request."""
     names = fill(node.ufs / "d", 400)
     seen, place = [], 0
     while True:
@@ -243,12 +244,12 @@ def test_a_place_in_a_listing_survives_what_is_removed_and_added(node, mount):
             break
         for name in read:
             (mount.point / "d" / name).unlink()
-        (mount.point / "d" / f"-{len(seen)}").touch()  # before the place
+        (mount.point / "d" / f"-{len(seen)}").touch()  # sorts before the offset
         seen += read
     assert seen == names
 
 
-def test_going_back_in_a_listing_shows_what_is_there(node, mount):
+def test_seeking_back_in_a_listing_shows_the_current_entries(node, mount):
     names = fill(node.ufs / "d", 100)
     with Directory(mount.point / "d") as listing:
         first = listing.read(50)
@@ -264,7 +265,7 @@ def test_going_back_in_a_listing_shows_what_is_there(node, mount):
 
 
 def walk(path):
-    """fts(3), as it goes by a directory's link count."""
+    """Walk a tree with fts(3), which relies on the link counts of directories."""
     libc = ctypes.CDLL(None)
     libc.fts_open.restype = libc.fts_read.restype = ctypes.c_void_p
     libc.fts_read.argtypes = libc.fts_close.argtypes = [ctypes.c_void_p]
@@ -275,13 +276,13 @@ def walk(path):
     libc.fts_close(walk)
 
 
-def test_nobody_believes_that_a_directory_has_no_directories(node, mount):
+def test_the_link_count_does_not_make_fts_skip_subdirectories(node, mount):
     fill(node.ufs / "d" / "below", 3)
     assert str(mount.point / "d" / "below" / "0002") in set(walk(mount.point / "d"))
 
 
 class Handle(ctypes.Structure):
-    """struct file_handle: what an NFS server knows a file by."""
+    """struct file_handle, by which an NFS server identifies a file."""
 
     _fields_ = [("bytes", ctypes.c_uint), ("type", ctypes.c_int), ("data", ctypes.c_char * 128)]
 
@@ -317,7 +318,7 @@ def test_a_handle_outlives_the_inode(node):
         handles = {name: Handle(directory / name) for name in [*names, "."]}
         (directory / "anew").write_text("written anew")
         (directory / "removed").unlink()
-        # Moved by another client, it is dropped by the kernel with all below it.
+        # A rename by another client makes the kernel drop the whole subtree.
         (other.point / "up").rename(other.point / "away")
         assert not (mount.point / "up").exists()
         assert handles["made"].read(mount) == b"made"
@@ -329,8 +330,8 @@ def test_a_handle_outlives_the_inode(node):
         os.close(opened)
 
 
-def test_a_listing_of_some_hundred_names_is_compared_with_the_store_once(node):
-    """Though it has two pages: each time all of the directory is listed there."""
+def test_a_listing_of_two_pages_syncs_metadata_once(node):
+    """Each metadata sync lists the whole UFS directory, so the second page must not start one."""
     names = {count: fill(node.ufs / f"{count}", count) for count in (10, 999)}
     syncs = []
     with mounted(node, properties=["alluxio.user.file.metadata.sync.interval=0"]) as mount:

@@ -1,4 +1,4 @@
-"""Loads by a job of the master: they outlive it, and say what they could not load."""
+"""Load jobs of the master: they survive its restart, and report the files that failed."""
 
 import json
 import os
@@ -15,7 +15,8 @@ DISTRIBUTED_LOAD = (ROOT / "tests/fuzz/corpus/fuzz_java_job/load_any").read_byte
 
 
 def progress(node, path):
-    """The newest load there, as Alluxio's shell gets it; None while the master is away."""
+    """Return the report of the latest load of `path`, as Alluxio's shell gets it, or None while the
+    master is unavailable."""
     done = node.alluxio("fs", "load", path, "--progress", "--format", "JSON", "--verbose", check=False)
     return json.loads(done.stdout.splitlines()[1]) if done.returncode == 0 else None
 
@@ -26,13 +27,13 @@ def ended(node, path):
 
 
 def load_as_java(address):
-    """Its status in the end."""
+    """Submit a distributedLoad as Alluxio's shell does, and return its final status."""
     channel = Channel(address)
     job = channel.call("JobMasterClientService", "Submit", cmdConfig=DISTRIBUTED_LOAD).jobControlId
 
     def status():
         return channel.call("JobMasterClientService", "GetCmdStatus", jobControlId=job).cmdStatus
-    wait_until(lambda: status() != job_master_pb2.RUNNING, "it ends")
+    wait_until(lambda: status() != job_master_pb2.RUNNING, "the job ends")
     try:
         return status()
     finally:
@@ -51,17 +52,18 @@ def copy_under_a_dying_master(node):
     waited = node.alluxio("-Dalluxio.user.rpc.retry.max.duration=100ms", "fs", "distributedCp", "/nothing", "/x",
                           check=False)
     later.join()
-    assert "does not exist" in waited.stdout  # so says the next master
-    wait_until(lambda: "RUNNING" not in node.alluxio("job", "ls").stdout, "the next master ends it")
+    assert "does not exist" in waited.stdout  # the reply of the restarted master
+    wait_until(lambda: "RUNNING" not in node.alluxio("job", "ls").stdout, "the restarted master finishes the job")
     assert "COMPLETED" in next(line for line in node.alluxio("job", "ls").stdout.splitlines() if "Migrate" in line)
-    subprocess.run(["diff", "-r", "--no-dereference", node.ufs / "t", node.ufs / "copy"], check=True)  # all is persisted
+    # Everything is persisted.
+    subprocess.run(["diff", "-r", "--no-dereference", node.ufs / "t", node.ufs / "copy"], check=True)
     assert (node.ufs / "copy" / "a" / "001").stat().st_mode & 0o777 == 0o750
     again = node.alluxio("fs", "distributedCp", "--overwrite", "false", "/t/a", "/copy/a", check=False)
     assert again.returncode == 1 and "/t/a/001: /copy/a/001 already exists\n" in again.stdout
 
 
 def copy_for_a_user(node):
-    """He may do no more by a job than by himself, and fills a directory that nobody may write to."""
+    """A job has only its user's permissions, but can fill the copy of a read-only directory."""
     alice = "-Dalluxio.security.login.username=alice"
     scratch = node.ufs / "scratch"
     scratch.mkdir()
@@ -84,7 +86,7 @@ def copy_for_a_user(node):
 
 
 def hide_paths(node):
-    """Of a job in a directory that others may not look into."""
+    """A job's paths are hidden from users who may not list the directory."""
     alice, bob = (f"-Dalluxio.security.login.username={name}" for name in ("alice", "bob"))
     node.alluxio(alice, "fs", "mkdir", "/scratch/closed/secret")
     node.alluxio(alice, "fs", "chmod", "711", "/scratch/closed")
@@ -102,7 +104,7 @@ def hide_paths(node):
 
 
 def read_by_a_policy(node):
-    """The worker of the client's host is not the only one that reads the store."""
+    """With a location policy, other workers than the local one also read from the UFS."""
     (node.ufs / "spread").write_bytes(os.urandom(4 << 20))
     before = worker_metric(node, "BytesReadUfsAll")
     node.alluxio("-Dalluxio.user.ufs.block.read.location.policy=alluxio.client.block.policy.RoundRobinPolicy",
@@ -110,8 +112,9 @@ def read_by_a_policy(node):
     assert worker_metric(node, "BytesReadUfsAll") - before < 4 << 20
 
 
-def leave(node):
-    """What only a worker has is on another one before it ends; and so is a replica that somebody wants."""
+def decommission_worker(node):
+    """Decommission a worker. Its cache-only blocks and required replicas are first copied to
+    another worker."""
     (node.directory / "text").write_text("only here\n" * 200000)
     for path in ("/only", "/twice"):
         node.alluxio("-Dalluxio.user.file.writetype.default=MUST_CACHE", "fs", "copyFromLocal",
@@ -124,7 +127,7 @@ def leave(node):
                    f"a second worker has both blocks of {path}")
     cached = cache_file_of(node, "/twice")
     flip_bit(cached, 1 << 20)
-    wait_until(lambda: "from=\"another worker\"" in node.worker.text(), "what was damaged comes from there")
+    wait_until(lambda: "from=\"another worker\"" in node.worker.text(), "the damaged block is repaired from the other worker")
     assert cached.read_text() == "only here\n" * 200000
     worker = f"{node.host.address}:{node.worker_web_port}"
     assert "it can be stopped" in node.alluxio("fsadmin", "decommissionWorker", "--addresses", worker).stdout
@@ -134,7 +137,7 @@ def leave(node):
         assert node.alluxio("fs", "cat", path).stdout == "only here\n" * 200000
 
 
-def test_a_load_goes_on_when_the_master_is_killed_and_names_what_failed(make_node):
+def test_a_load_survives_a_killed_master_and_reports_failed_files(make_node):
     job_port, = free_ports(1)
     node = make_node({"alluxio.user.block.size.bytes.default": "1MB",
                       "alluxio.master.replication.check.interval": "1s",
@@ -156,20 +159,20 @@ def test_a_load_goes_on_when_the_master_is_killed_and_names_what_failed(make_nod
     try:
         second.wait_serving()
         assert node.alluxio("fs", "ls", "-R", "/t").stdout.count("/t/") == FILES + 3
-        (node.ufs / "t" / "b" / "007").unlink()  # and the master does not know
+        (node.ufs / "t" / "b" / "007").unlink()  # without the master's knowledge
 
-        # Slow enough to be met in its midst: the large file comes last, some blocks at a time.
-        said = node.alluxio("fs", "load", "/t", "--submit", "--bandwidth", "8MB").stdout
-        assert said.startswith("Load '/t' is successfully submitted. JobId: ")
-        wait_until(lambda: (progress(node, "/t") or {}).get("mProcessedFileCount", 0) > 0, "it loads")
+        # Slow enough to be interrupted: the large file is loaded last, a few blocks at a time.
+        output = node.alluxio("fs", "load", "/t", "--submit", "--bandwidth", "8MB").stdout
+        assert output.startswith("Load '/t' is successfully submitted. JobId: ")
+        wait_until(lambda: (progress(node, "/t") or {}).get("mProcessedFileCount", 0) > 0, "the load makes progress")
         node.master.kill()
         node.start_master()
-        wait_until(lambda: ended(node, "/t"), "the next master ends it")
+        wait_until(lambda: ended(node, "/t"), "the restarted master finishes the load")
         report = progress(node, "/t")
         assert report["mJobState"] == "FAILED"
         assert report["mProcessedFileCount"] == FILES + 1
         assert list(report["mFailedFilesWithReasons"]) == ["/t/b/007"]
-        wait_until(lambda: "/t/b/008" in cached(node) and len(cached(node)) == FILES, "all others are cached")
+        wait_until(lambda: "/t/b/008" in cached(node) and len(cached(node)) == FILES, "all other files are cached")
 
         number, *shown = node.alluxio("job", "ls").stdout.split()
         assert shown == ["Load", "FAILED"]
@@ -194,7 +197,7 @@ def test_a_load_goes_on_when_the_master_is_killed_and_names_what_failed(make_nod
         assert (last["state"], last["files"], last["failures"]) == ("SUCCEEDED", FILES, [])
         assert last["bytesPerSecond"] > 0
         wait_until(lambda: node.alluxio("fs", "location", "/t/b/007").stdout.count(node.host.address) == 2,
-                   "two workers have it")
+                   "two workers have the file")
         refused = node.alluxio("fs", "distributedLoad", "--replication", "16", "/t/a", check=False)
         assert refused.returncode == 1 and "16 replicas were requested, but " in refused.stdout
         assert "Cannot find load job" in node.alluxio("fs", "load", "/t", "--stop").stdout
@@ -205,41 +208,43 @@ def test_a_load_goes_on_when_the_master_is_killed_and_names_what_failed(make_nod
         assert "\nStatus: FAILED    Count: 5\nStatus: RUNNING   Count: 0\nStatus: COMPLETED Count: 6\n" in report
         hide_paths(node)
         read_by_a_policy(node)
-        leave(node)
+        decommission_worker(node)
     finally:
         second.kill()
 
 
 def copy_slowly(node):
-    """A whole copy of the same goes by while the worker holds back the rest of a file, and the master the next file."""
+    """A fast copy of the same files completes while two throttled jobs wait: one in the worker, for
+    the rest of a file, and one in the master, for its next file."""
     for path, size in (("slow/large/0", 2 << 20), ("slow/small/0", 1000), ("slow/small/1", 1000)):
         (node.ufs / path).parent.mkdir(parents=True, exist_ok=True)
         (node.ufs / path).write_bytes(os.urandom(size))
     jobs = [json.loads(node.alluxio("fs", "distributedCp", "--bandwidth", "1", "--async", "--json", f"/slow/{name}",
                                     f"/slow-{name}").stdout)["id"] for name in ("large", "small")]
-    wait_until((node.ufs / "slow-small" / "0").exists, "the first bytes do not wait")
+    wait_until((node.ufs / "slow-small" / "0").exists, "the first file is copied without throttling")
     node.alluxio("fs", "distributedCp", "--bandwidth", "16MB", "/slow", "/faster")
     subprocess.run(["diff", "-r", node.ufs / "slow", node.ufs / "faster"], check=True)
     for job, path in zip(jobs, ("/slow-large/0", "/slow-small/1")):
         assert "does not exist" in node.alluxio("fs", "stat", path, check=False).stdout
         node.alluxio("job", "cancel", str(job))
-    wait_until(lambda: node.alluxio("fs", "ls", "/slow-large").stdout == "", "the worker gives it up")
+    wait_until(lambda: node.alluxio("fs", "ls", "/slow-large").stdout == "", "the worker abandons the copy")
 
 
-def test_jobs_with_more_than_the_cache_holds(make_node):
+def test_jobs_larger_than_the_cache(make_node):
     node = make_node({"alluxio.worker.ramdisk.size": "8MB"}).start()
     for name in "xyz":
         (node.ufs / name).write_bytes(os.urandom(1 << 20))
     (node.directory / "index").write_text("/x\n/y\n/z\n")
     last = node.alluxio("fs", "distributedLoad", "--bandwidth", "8MB", "--json", "--index",
                         str(node.directory / "index")).stdout.splitlines()[-1]
-    assert json.loads(last)["bytesPerSecond"] <= 13 << 20  # for all together; only the first page does not wait
+    # One limit for all paths; only the first page is exempt.
+    assert json.loads(last)["bytesPerSecond"] <= 13 << 20
     for path, megabytes in (("t/a/0", 6), ("t/b/0", 6), ("t/large", 12)):
         (node.ufs / path).parent.mkdir(parents=True, exist_ok=True)
         (node.ufs / path).write_bytes(os.urandom(megabytes << 20))
     channel = Channel(node.master_address)
     wait_until(lambda: channel.call("BlockMasterClientService", "GetWorkerInfoList").workerInfos[0].directoryBytes
-               == 8 << 20, "the master knows how large a file may be")
+               == 8 << 20, "the master knows the largest file size that fits")
     channel.close()
     (node.ufs / "t" / "large").chmod(0o640)
     (node.directory / "elsewhere").mkdir()
@@ -255,7 +260,7 @@ def test_jobs_with_more_than_the_cache_holds(make_node):
     (node.ufs / "block").write_bytes(os.urandom(3 << 20))
     began = time.monotonic()
     node.alluxio("fs", "distributedLoad", "--bandwidth", "4MB", "/block")
-    assert time.monotonic() - began >= 0.5  # all but its first page waits
+    assert time.monotonic() - began >= 0.5  # every page but the first is throttled
 
     (node.directory / "index").write_text("/t/a/0\n/t/b/0\n")  # each of them fits
     refused = node.alluxio("fs", "distributedLoad", "--index", str(node.directory / "index"), check=False)
@@ -271,7 +276,7 @@ def test_jobs_with_more_than_the_cache_holds(make_node):
     assert "does not fit" not in node.alluxio("fs", "distributedLoad", "--index", str(node.directory / "twice"),
                                               check=False).stdout
 
-    # One job after the other: the second evicts what the first has loaded, and the others fail.
+    # The jobs run in sequence: the second evicts what the first loaded, and the others fail.
     gone = [node.ufs / "gone" / half / str(number) for half in "ab" for number in range(60)]
     for path in gone:
         path.parent.mkdir(parents=True, exist_ok=True)
