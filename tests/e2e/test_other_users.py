@@ -340,7 +340,7 @@ def test_a_mount_of_another_user_creates_files_without_cache_handles(start_node)
             (mount.point / "closed").read_bytes()
 
 
-# The settings that README.md gives for a mount shared by several users.
+# The documented settings for a mount shared by several users.
 USERS = {"options": ["allow_other", "default_permissions"],
          "properties": ["alluxio.fuse.user.group.translation.enabled=true",
                         "alluxio.fuse.auth.policy.class=alluxio.fuse.auth.SystemUserGroupAuthPolicy"]}
