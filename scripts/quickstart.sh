@@ -8,7 +8,7 @@
 # and prints a table with the native speed beside it. The node keeps running for a look around; Ctrl-C while
 # it works undoes everything. The last line of the table is of a second mount, made with -o ro as data sets are.
 #
-# Of a store at most 2 GB are read, and nothing is written to it. Its options (docs/stores.md) are given as
+# Of a store at most 2 GB are read, and nothing is written to it. Its options (docs/ufs.md) are given as
 # KEY=VALUE; keys for S3 are found as AWS's own programs find them. --ceph starts a Ceph on this machine, and
 # fills it with 110 MB of what DIR has.
 #

@@ -107,6 +107,10 @@ add_test(NAME planted COMMAND sh -c "git apply --check tests/checker/planted/*.p
 add_test(NAME properties COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/properties.py
     ${PROJECT_SOURCE_DIR})
 
+# The generated pages of the manual match the sources.
+add_test(NAME reference COMMAND ${SYSTEM_PYTHON3} ${PROJECT_SOURCE_DIR}/scripts/gen-reference.py
+    --check)
+
 # Each command is documented, and has the options that it says it has.
 if(NOT ALLUXD_SANITIZE)
     add_test(NAME commands COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/commands.py $<TARGET_FILE:alluxio>

@@ -193,7 +193,7 @@ class Bucket:
             yield from self.real_folders(below)
 
     def tree(self):
-        """As docs/stores.md says that a bucket is a tree."""
+        """As docs/ufs.md says that a bucket is a tree."""
         keys, found = self.keys(), {}
         self.hiding = set()
         for key in keys:
