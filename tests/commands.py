@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
-"""docs/commands.md has each command, and each option that a command's usage names is one.
+"""Check that docs/commands.md lists every command, and that every option in a usage text exists.
 
-Usage: commands.py ALLUXIO ROOT. Asks the program, without any server.
-"""
+Usage: commands.py ALLUXIO ROOT. Runs the CLI; needs no server."""
 import concurrent.futures
 import pathlib
 import re
@@ -13,14 +12,14 @@ FAMILIES = ("fs", "fsadmin", "job", "raft", "stress")
 
 
 def run(alluxio, *arguments):
-    """What it says; a server that it looked for would not be there."""
+    """Run the CLI against an unreachable master and return its output."""
     return subprocess.run([alluxio, "-C", "/", "-Dalluxio.master.hostname=localhost",
                            "-Dalluxio.master.rpc.port=1", *arguments], stdin=subprocess.DEVNULL,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=600).stdout
 
 
 def usages(alluxio):
-    """{words of a command: the rest of its usage}, as help prints them."""
+    """Return {command: the rest of its usage}, parsed from the help output."""
     found = {}
     for family in ("", *FAMILIES):
         for line in run(alluxio, *family.split(), "help").splitlines():
@@ -31,7 +30,7 @@ def usages(alluxio):
 
 
 def documented(page):
-    """{words of a command: what the page says of it}"""
+    """Return {command: its status on the page}."""
     found, family = {}, ""
     for line in page.splitlines():
         if line.startswith("## "):
@@ -43,13 +42,14 @@ def documented(page):
 
 
 def unknown_options(alluxio, words, usage):
-    """Those that the command refuses. The last one is wrong, so that it does nothing."""
+    """Yield an error for each option in `usage` that the command rejects. A final invalid option
+    keeps the command from doing anything."""
     if words.startswith(("stress ", "runUfsIOTest")):
-        return  # their usage is made of their options
+        return  # their usage is generated from their options
     for option in sorted(set(re.findall(r"(?<![\w<-])--?[A-Za-z][\w-]*", re.sub(r"<[^>]*>", "", usage)))):
         out = run(alluxio, *words.split(), option, "1", "--no-such-option")
         if re.search(rf"(Unrecognized|unknown) option:? {re.escape(option)}(\W|$)", out):
-            yield f"{words}: {option} is in the usage, but no option: {out}"
+            yield f"{words}: {option} is in the usage, but is rejected: {out}"
 
 
 def main():
@@ -59,9 +59,9 @@ def main():
     for words, state in pages.items():
         if state == "not applicable":
             if "is not available: " not in run(alluxio, *words.split()):
-                faults.append(f"alluxio {words} does not say why it is not there")
+                faults.append(f"alluxio {words} does not explain why it is unavailable")
         elif words not in known:
-            faults.append(f"docs/commands.md has {words}, alluxio has not")
+            faults.append(f"docs/commands.md lists {words}, which alluxio lacks")
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         for found in pool.map(lambda item: list(unknown_options(alluxio, *item)), known.items()):
             faults += found

@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
-"""Includes and calls point down, never up or across.
+"""Check that includes and calls only go down the layers, never up or sideways.
 
-Usage: layers.py ROOT. Prints each include and each call of src/ and include/ that its folder may not
-use, and each circle of calls between folders, and fails if there is one. The folders below and what
-they may use are the architecture; whoever changes the table changes the architecture.
-"""
+Usage: layers.py ROOT. Prints each include and call in src/ and include/ that its folder may not
+use, and each call cycle between folders. Fails if there is any. The table below defines the
+architecture: changing it is an architectural change."""
 import collections
 import pathlib
 import re
@@ -16,14 +15,14 @@ RPC = ["common/rpc", "common/rpc/client", "common/rpc/server"]
 COMMON = ["common/base", "common/conf", "common/metrics", "common/net", "common/ufs",
           "common/web"] + RPC
 BELOW_RPC = ["common/base", "common/conf", "common/metrics", "common/net"] + PROTO
-BELOW = COMMON + PUBLIC + PROTO      # of master and worker
+BELOW = COMMON + PUBLIC + PROTO  # the layers below master and worker
 
-# What struct master (master/parts.h) is made of, and with it may be used by all that use it.
+# The components of struct master (master/parts.h). Every user of the struct may use them.
 MASTER_STATE = ["master/" + folder for folder in (
     "access", "audit", "blocks", "journal", "metastore", "namespace", "parts.h", "session", "ufs")]
 MASTER_FS = MASTER_STATE + ["master/fs", "master/jobs", "master/persist", "master/sync"]
 
-# folder, or one header that stands for itself -> what it may include besides itself
+# Folder, or a header that is its own layer -> the other layers that it may include.
 MAY = {
     "common/base": PUBLIC,
     "common/conf": ["common/base"],
@@ -72,18 +71,19 @@ def add_stack(top, folders, below):
 add_stack("worker", "store master ufs parts.h tasks rpc local", BELOW)
 CLIENT = add_stack("client", "status workers meta admin read write",
                    BELOW_RPC + ["common/rpc", "common/rpc/client"] + PUBLIC)
-# Programs over the client library: its own headers too, where the public ones do not suffice.
+# Programs built on the client library. They may use its non-public headers where necessary.
 OVER_CLIENT = ["common/base", "common/conf", "common/metrics", "common/net"] + CLIENT + PUBLIC
 add_stack("fuse", "kernel inode dir read write ops", OVER_CLIENT)
 for program in ("proxy", "csi"):
     MAY[program] = OVER_CLIENT
 # Private headers that a whole top-level folder shares.
 SHARED_PRIVATE = {"client/meta/fs_internal.h": "client/"}
-MAY["cli"] = OVER_CLIENT + ["common/http", "common/web", "stress"]  # it asks web ports, and answers in JSON
+# the CLI queries web ports and prints JSON
+MAY["cli"] = OVER_CLIENT + ["common/http", "common/web", "stress"]
 MAY["stress"] = OVER_CLIENT + ["common/ufs", "common/rpc", "common/rpc/client"] + PROTO
 
 INCLUDE = re.compile(r'^\s*#\s*include\s*(["<])([^">]+)', re.MULTILINE)
-# As clang-format lays them out: a definition begins in the first column, its body in the next line.
+# These rely on clang-format: a definition starts in column 1, and its body on the next line.
 DEFINITION = re.compile(r"^(?!static\b)(?:[A-Za-z_][\w *]*[\s*])?(\w+)\([^;{}]*\)\n\{", re.MULTILINE)
 STATIC = re.compile(r"^static\b[\w\s*]*?(\w+)\(", re.MULTILINE)
 DECLARATION = re.compile(r"^[A-Za-z_][\w *]*[\s*](\w+)\([^;{}]*\)[^;{}]*;", re.MULTILINE)
@@ -92,19 +92,19 @@ COMMENT = re.compile(r'/\*.*?\*/|"(?:\\.|[^"\\\n])*"', re.DOTALL)
 
 
 def folder_of(path):
-    """The layer of an include or a file, by its path from src/ or include/."""
+    """Return the layer of an include or file, given its path relative to src/ or include/."""
     header = path.removesuffix(".c").removesuffix(".h") + ".h"
     if header in MAY:
         return header
     folder = path.rpartition("/")[0]
     if path.endswith(".pb-c.h"):
-        # proto/alluxd/ and include/alluxd/ share their first name.
+        # proto/alluxd/ and include/alluxd/ have the same include prefix.
         return "alluxd_proto" if folder == "alluxd" else folder
     return folder
 
 
 def faults(path, text):
-    """What is wrong with the includes of one file, one sentence each."""
+    """Yield a message for each forbidden include of one file."""
     own = folder_of(path)
     if own not in MAY:
         yield "%s: the folder %s is not in the table of tests/layers.py" % (path, own)
@@ -113,19 +113,19 @@ def faults(path, text):
         other = folder_of(name)
         if quote == "<":
             if other in MAY:
-                yield "%s: <%s> is ours, and goes into quotes" % (path, name)
+                yield "%s: <%s> is a project header: use quotes" % (path, name)
         elif ".." in name.split("/") or "/" not in name:
-            yield '%s: "%s" is not written from src/ or include/' % (path, name)
+            yield '%s: "%s" is not relative to src/ or include/' % (path, name)
         elif other != own and other not in MAY[own]:
-            yield '%s: "%s" climbs or crosses: %s may include %s' % (
-                path, name, own, ", ".join(MAY[own]) or "nothing of ours")
+            yield '%s: "%s" violates the layering: %s may include %s' % (
+                path, name, own, ", ".join(MAY[own]) or "no other folder")
         elif (other != own and name.endswith("_internal.h")
               and not path.startswith(SHARED_PRIVATE.get(name, "/"))):
             yield '%s: "%s" is private to %s' % (path, name, other)
 
 
 def calls_between(sources):
-    """{folder: {folder it calls: "caller.c calls function()"}} of {path: text}."""
+    """Given {path: text}, return {folder: {called folder: "caller.c calls function()"}}."""
     plain = {path: COMMENT.sub(" ", text) for path, text in sources.items()}
     home = collections.defaultdict(set)  # programs that are not linked together may share names
     for path, text in plain.items():
@@ -144,29 +144,29 @@ def calls_between(sources):
     return graph
 
 
-def climbs(graph):
-    """One sentence for each folder that calls one which it may not use."""
+def forbidden_calls(graph):
+    """Yield a message for each folder that calls a folder which it may not use."""
     for own, others in sorted(graph.items()):
         for other, call in sorted(others.items()):
             if other not in MAY.get(own, []):
-                yield "%s in %s, which climbs or crosses" % (call, other)
+                yield "%s in %s, which violates the layering" % (call, other)
 
 
-def circles(graph):
-    """One sentence for each circle found, from a search that looks at each folder once."""
-    state, way = {}, []
+def cycles(graph):
+    """Yield a message for each cycle found by a depth-first search."""
+    state, stack = {}, []
 
     def visit(folder):
         state[folder] = "open"
-        way.append(folder)
+        stack.append(folder)
         for other in sorted(graph.get(folder, {})):
             if state.get(other) == "open":
-                ring = way[way.index(other):] + [other]
-                yield "a circle of calls: " + "; ".join(
+                ring = stack[stack.index(other):] + [other]
+                yield "call cycle: " + "; ".join(
                     graph[a][b] + " in " + b for a, b in zip(ring, ring[1:]))
             elif other not in state:
                 yield from visit(other)
-        way.pop()
+        stack.pop()
         state[folder] = "done"
 
     for folder in sorted(graph):
@@ -175,7 +175,7 @@ def circles(graph):
 
 
 def self_test():
-    """A check that never fails checks nothing."""
+    """Verify that the checks detect known violations."""
     bad = {
         "common/base/x.c": "common/conf/conf.h",
         "common/conf/x.c": "common/net/loop.h",
@@ -215,12 +215,12 @@ def self_test():
         "master/sync/y.c": "struct a *\ny_do(int a,\n     int b)\n{\n    z_do();\n}\n",
         "master/ufs/z.c": "int z_do(void)\n{\n    x_do();\n}\n",
     }
-    assert len(list(circles(calls_between(ring)))) == 1
+    assert len(list(cycles(calls_between(ring)))) == 1
     ring["master/ufs/z.c"] = "static int x_do(void)\n{\n}\nint z_do(void)\n{\n    x_do();\n}\n"
-    assert not list(circles(calls_between(ring)))
-    assert not list(climbs(calls_between(ring)))
+    assert not list(cycles(calls_between(ring)))
+    assert not list(forbidden_calls(calls_between(ring)))
     ring["master/ufs/z.h"] = "static inline void z(void)\n{\n    x_do();\n}\n"
-    assert len(list(climbs(calls_between(ring)))) == 1
+    assert len(list(forbidden_calls(calls_between(ring)))) == 1
 
 
 def main():
@@ -235,7 +235,7 @@ def main():
     for path, text in sources.items():
         found += faults(path, text)
     graph = calls_between(sources)
-    found += list(climbs(graph)) + list(circles(graph))
+    found += list(forbidden_calls(graph)) + list(cycles(graph))
     for fault in found:
         print(fault)
     if not sources:

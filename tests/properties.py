@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
-"""Holds the table of properties against the sources.
+"""Check the property table against the sources.
 
-Each property is read somewhere, or src/common/conf/no_effect.tsv says why setting it never changes anything. What
-takes effect at once (dynamic: yes) is read by more than what runs once, as a process starts.
+Each property must be read somewhere, or src/common/conf/no_effect.tsv must say why it has no
+effect. A property with "dynamic: yes" must be read by code that runs after startup.
 
-Usage: properties.py ROOT. Prints each property of which that is not so, and fails if there is one.
-"""
+Usage: properties.py ROOT. Prints each violation, and fails if there is any."""
 import pathlib
 import re
 import sys
@@ -17,23 +16,23 @@ sys.path.insert(0, str(CONF))
 import gen_table  # pylint: disable=wrong-import-position
 
 MACRO = re.compile(r"\bCONF_\w+")
-TEXT = re.compile(r'"(alluxio\.[\w.%]+)"')          # a name, what one is printed with, or how some begin
+TEXT = re.compile(r'"(alluxio\.[\w.%]+)"')  # a name, a format string or a prefix
 IN_SCRIPT = re.compile(r"\balluxio(?:\.\w+)+")
 REFERENCE = re.compile(r"\$\{([^}]+)\}")
 PLACE = re.compile(r"%[a-z]")
-HEAD = re.compile(r"[a-z].*?\b(\w+)\(")             # of a function: it begins the line
+HEAD = re.compile(r"[a-z].*?\b(\w+)\(")  # a function definition, which starts in column 1
 RUNS_ONCE = re.compile(r"(_new|_start|_init|_open|_parse)$|^(make|start|open|listen|serve|fill)_"
                        r"|^(main|serve|read_conf|read_settings|configure)$")
-# Named as those, but for each request, file or job:
+# These match RUNS_ONCE, but run for each request, file or job.
 RUNS_AGAIN = {"branch_start", "job_new", "open_block", "open_on_disk", "remote_stream_open",
               "serve_init", "web_init"}
 
 
-def said_in_sources():
-    """The macros and the texts by which the sources name properties."""
+def property_references():
+    """Return the macros and strings by which the sources refer to properties."""
     macros, texts = set(), set()
     for path in sorted((ROOT / "src").rglob("*.*")):
-        if path == CONF / "environment.c":  # it passes values on
+        if path == CONF / "environment.c":  # only forwards values
             continue
         if path.suffix in (".c", ".h"):
             source = path.read_text(encoding="utf-8")
@@ -49,27 +48,27 @@ def pattern(name):
 
 
 def read_properties(rows):
-    """Names of the rows that the sources read, and of those that these take their defaults from."""
-    macros, texts = said_in_sources()
-    made = [pattern(text) for text in texts if PLACE.search(text)]
-    begun = [text + "x" for text in texts if text.endswith(".")]
+    """Return the properties that the sources read, plus those that their defaults refer to."""
+    macros, texts = property_references()
+    formats = [pattern(text) for text in texts if PLACE.search(text)]
+    prefixes = [text + "x" for text in texts if text.endswith(".")]
     found = set()
     for row in rows:
         name = row["name"]
-        if (row["macro"] in macros or name in texts or any(one.fullmatch(name) for one in made)
-                or ("%" in name and any(pattern(name).fullmatch(text) for text in begun))):
+        if (row["macro"] in macros or name in texts or any(one.fullmatch(name) for one in formats)
+                or ("%" in name and any(pattern(name).fullmatch(text) for text in prefixes))):
             found.add(name)
     defaults = {row["name"]: REFERENCE.findall(row["default"] or "") for row in rows}
-    ahead = list(found)
-    while ahead:
-        new = set(defaults.get(ahead.pop(), ())) - found
+    pending = list(found)
+    while pending:
+        new = set(defaults.get(pending.pop(), ())) - found
         found |= new
-        ahead.extend(new)
+        pending.extend(new)
     return found
 
 
 def readers():
-    """Macro -> the functions that name it; "" stands for a table outside of them."""
+    """Return {macro: functions that use it}. "" stands for a table at file scope."""
     found = {}
     for path in sorted((ROOT / "src").rglob("*.c")):
         head = function = ""
@@ -87,14 +86,15 @@ def wrongly_dynamic(rows, never):
         names = by_macro.get(row["macro"], set())
         if row["dynamic"] == "NO":
             continue
-        if row["name"] in never and not row["no_effect"].startswith("only Java clients"):  # these ask the masters
-            yield f"{row['name']} has no effect: dynamic is no"
+        # Java clients get the value from the masters
+        if row["name"] in never and not row["no_effect"].startswith("only Java clients"):
+            yield f"{row['name']} has no effect: set dynamic to no"
         elif "CREDENTIAL" in row["flags"]:
-            yield f"{row['name']} is secret, and only masters would be told: dynamic is no"
+            yield f"{row['name']} is secret, so only masters would get it: set dynamic to no"
         elif row["dynamic"] == "YES" and names and all(
                 RUNS_ONCE.search(name) and name not in RUNS_AGAIN for name in names):
-            yield (f"{row['name']} is to take effect at once, and is only read by {', '.join(sorted(names))}: read it "
-                   "where it is used, or dynamic is start")
+            yield (f"{row['name']} is dynamic, but is only read by {', '.join(sorted(names))}: read it "
+                   "where it is used, or set dynamic to start")
 
 
 def main():
@@ -102,7 +102,7 @@ def main():
     found = read_properties(rows)
     never = {row["name"] for row in rows if row["no_effect"] and not row["no_effect"].startswith("unless ")}
     wrong = [f"{row['name']} is read, and no_effect.tsv says: {row['no_effect']}" if row["name"] in never else
-             f"{row['name']} is read nowhere: say why in no_effect.tsv"
+             f"{row['name']} is never read: say why in no_effect.tsv"
              for row in rows if (row["name"] in found) == (row["name"] in never)]
     wrong += wrongly_dynamic(rows, never)
     print("\n".join(wrong) or f"{len(found)} of {len(rows)} properties are read.")

@@ -1,4 +1,4 @@
-"""A browser without a window."""
+"""A headless browser."""
 
 import json
 import os
@@ -6,7 +6,7 @@ import subprocess
 
 
 class Browser:
-    """Chromium, asked by its debugging protocol over a pair of pipes."""
+    """Chromium, driven through its DevTools protocol over a pair of pipes."""
 
     def __init__(self, folder):
         to_read, self.write = os.pipe()
@@ -15,7 +15,7 @@ class Browser:
         self.rest, self.count = b"", 0
 
         def use_pipes():
-            os.dup2(to_read, 63)  # neither may be 3 or 4 by now
+            os.dup2(to_read, 63)  # move them away first: either may be descriptor 3 or 4
             os.dup2(to_write, 62)
             os.dup2(63, 3)
             os.dup2(62, 4)
@@ -56,7 +56,7 @@ class Browser:
         self.process.wait()
 
     def open(self, url, script):
-        """In a tab of its own, where the script runs first. Returns the tab's context."""
+        """Open `url` in a new tab, running `script` first. Return the tab's browser context."""
         self.session = None
         context = self.ask("Target.createBrowserContext")["browserContextId"]
         target = self.ask("Target.createTarget", url="about:blank", browserContextId=context)["targetId"]

@@ -1,8 +1,7 @@
-"""One node of real daemons in a temporary directory, for the end-to-end tests.
+"""Fixtures for the end-to-end tests: a node of real daemons in a temporary directory.
 
-ALLUXD_BIN names the folder of the binaries (default: build/release/bin). Everything listens on
-loopback, on ports of the test's own, so that tests may run beside each other.
-"""
+ALLUXD_BIN is the directory of the binaries (default: build/release/bin). Everything listens on
+loopback, on ports private to the test, so tests can run in parallel."""
 
 import atexit
 import base64
@@ -28,24 +27,24 @@ sys.path.insert(0, str(Path(__file__).resolve().parent))
 from netns import LOOPBACK, CannotMakeHosts, Network  # noqa: E402
 from real_ceph import Ceph  # noqa: E402
 
-DEADLINE_S = 60 if "ALLUXD_SLOW" not in os.environ else 180  # of everything a test waits for
+DEADLINE_S = 60 if "ALLUXD_SLOW" not in os.environ else 180  # for every wait in a test
 SANITIZER = os.environ.get("ALLUXD_SANITIZED")  # "asan", "tsan" or None
 RETRY = "alluxio.user.rpc.retry.max.duration"
 WRITE_TYPES = ["MUST_CACHE", "CACHE_THROUGH", "THROUGH", "ASYNC_THROUGH"]
 LONGEST = ("test_hdfs", "test_faults", "test_partitions", "test_posix", "test_restarts", "test_trouble")
-# Of so many sets of parameters that each take a node of its own, scripts/test.sh runs these few, spread over all of
-# them. With "all" it runs every one, and so does pytest alone.
+# These tests start a node for each of many parameter sets. scripts/test.sh runs only the given
+# number of sets, evenly spaced. `scripts/test.sh all` and plain pytest run all of them.
 FEWER = {
     "test_a_read_during_truncation_returns_no_zeros": 3,
     "test_a_damaged_metastore_is_rebuilt": 5,
-    "test_calls_are_answered_while_a_server_is_away": 3,
+    "test_calls_return_while_a_server_is_unavailable": 3,
     "test_a_damaged_cache_file_is_fetched_again": 5,
-    "test_a_signal_ends_whoever_waits_for_a_server": 3,
+    "test_a_signal_interrupts_the_wait_for_a_server": 3,
     "test_writing_to_an_unlinked_file_does_not_affect_its_old_name": 8,
     "test_a_ufs_file_that_changes_is_never_mixed": 8,
     "test_fill_concatenates_the_field_of_all_messages": 4,
 }
-LOG_LINES = 30  # of each daemon, when a test fails
+LOG_LINES = 30  # shown per daemon when a test fails
 REPORT_CHARACTERS = 8000
 
 
@@ -54,11 +53,11 @@ def binaries():
 
 
 class Ports:
-    """Ports for this process alone, whatever runs beside it: a daemon that is started again finds
-    its own still free. They lie below those that the kernel gives to connections, and a UDP socket on
-    the first of each block says that the block is taken."""
+    """Allocates ports that are private to this process, so a restarted daemon finds its ports still
+    free. They are below the kernel's ephemeral range. A UDP socket bound to the first port of a
+    block reserves the block."""
 
-    FIRST, LAST, BLOCK = 10000, 19800, 200  # Alluxio's own begin at 19998
+    FIRST, LAST, BLOCK = 10000, 19800, 200  # Alluxio's default ports start at 19998
 
     def __init__(self):
         self.claim = None
@@ -84,34 +83,34 @@ class Ports:
                     return port
                 except OSError:
                     continue
-        raise RuntimeError("somebody listens on every port of this process")
+        raise RuntimeError("every port of this process is in use")
 
 
 PORTS = Ports()
 
 
 def free_ports(count):
-    """Ports nobody listens on, nor will before this process has had all of its others."""
+    """Return unused ports. They are not reused until this process has cycled through its block."""
     return [PORTS.next() for _ in range(count)]
 
 
 def often(times):
-    """How often a test does something: a fifth of it under a sanitizer, which makes it slow, and finds
-    what it finds the first times."""
+    """Return an iteration count: `times`, or a fifth of it under a sanitizer, which is slow and
+    finds its errors in the first iterations."""
     return times if SANITIZER is None else -(-times // 5)
 
 
-PERIOD = 65521  # a prime: no page of a file is like another within 256 MiB
+PERIOD = 65521  # a prime, so no two pages of a file are equal within 256 MiB
 
 
 def random_bytes(rng, size):
-    """As rng.randbytes(size), of which megabytes take as long as all else that a test does."""
+    """Return random bytes faster than rng.randbytes(size), which would dominate a test's time."""
     block = rng.randbytes(min(size, PERIOD))
     return (block * (size // PERIOD + 1))[:size]
 
 
 def web_json(port, name, password=None):
-    """What a daemon's web port answers under /api/v1/: `web_json(node.web_port, "master/info")`."""
+    """Return the JSON at /api/v1/`name` of a daemon: `web_json(node.web_port, "master/info")`."""
     request = urllib.request.Request(f"http://127.0.0.1:{port}/api/v1/{name}")
     if password is not None:
         request.add_header("Authorization", "Basic " + base64.b64encode(f"anybody:{password}".encode()).decode())
@@ -129,14 +128,14 @@ def _metric(port, name):
 
 
 def cache_file_of(node, path):
-    """Of its worker."""
+    """Return the worker's cache file for `path`."""
     container = int(node.alluxio("fs", "stat", "-f", "%i", path).stdout) >> 24
     (cached,) = node.ram.glob(f"alluxioworker/*/{container << 24 | 0xffffff}.*")
     return cached
 
 
 def flip_bit(path, at):
-    """As a disk or memory does it: the file system does not know."""
+    """Flip a bit as faulty hardware would, without changing the file's timestamps."""
     times = path.stat()
     with open(path, "r+b") as file:
         file.seek(at)
@@ -155,7 +154,7 @@ def master_metric(node, name):
 
 
 def wait_until(condition, what, deadline_s=DEADLINE_S, pause_s=0.02):
-    """The first true value of condition(); fails when the deadline passes."""
+    """Poll condition() and return its first true value. Fail the test at the deadline."""
     end = time.monotonic() + deadline_s
     while True:
         value = condition()
@@ -167,18 +166,18 @@ def wait_until(condition, what, deadline_s=DEADLINE_S, pause_s=0.02):
 
 
 def stop_process(process):
-    """SIGSTOP, and wait until no thread of it runs any more: one gets the signal, and the others go on
-    until that one does."""
+    """Send SIGSTOP and wait until all threads have stopped. One thread receives the signal, and the
+    others keep running until it handles it."""
     os.kill(process.pid, signal.SIGSTOP)
 
     def stopped():
         try:
             stats = [stat.read_text(encoding="ascii", errors="replace")
                      for stat in Path(f"/proc/{process.pid}/task").glob("*/stat")]
-        except OSError:  # one of them has ended
+        except OSError:  # a thread has exited
             return False
         return all(stat.rpartition(")")[2].split()[0] == "T" for stat in stats)
-    wait_until(stopped, "the process stands still", pause_s=0.001)
+    wait_until(stopped, "the process has stopped", pause_s=0.001)
 
 
 class Daemon:
@@ -198,7 +197,7 @@ class Daemon:
         return self.process.pid
 
     def text(self):
-        """What this process has written so far."""
+        """Return the output of this process so far."""
         with open(self.log, "rb") as log:
             log.seek(self._start)
             return log.read().decode(errors="replace")
@@ -207,7 +206,7 @@ class Daemon:
         return self.process.poll() is None
 
     def wait_serving(self, deadline_s=DEADLINE_S):
-        """Until it says that it serves; fails with its log when it ends before."""
+        """Wait until the daemon logs event=serving. Fail with its log if it exits first."""
         def ready():
             match = re.search(r"event=serving rpc=(\S+):(\d+) web=(\d+)", self.text())
             if match is None and not self.running():
@@ -216,24 +215,22 @@ class Daemon:
         return wait_until(ready, f"{self.program} serves", deadline_s)
 
     def stop(self, deadline_s=DEADLINE_S):
-        """SIGTERM, and wait: the exit status."""
+        """Send SIGTERM, wait, and return the exit status."""
         if self.running():
             self.process.send_signal(signal.SIGTERM)
         return self.process.wait(deadline_s)
 
     def kill(self):
-        """kill -9, as a power cut would."""
+        """Send SIGKILL to simulate a power failure."""
         if self.running():
             self.process.kill()
         return self.process.wait(DEADLINE_S)
 
 
 class Node:
-    """One master and one worker over one local under file system.
+    """One master and one worker on `host`, over a local UFS.
 
-    The constructor writes the site file alone; `properties` are added to it, or replace its own.
-    All of it runs on `host`.
-    """
+    The constructor only writes the site file. `properties` extend or override its defaults."""
 
     def __init__(self, directory, properties=None, host=LOOPBACK):
         self.host = host
@@ -258,7 +255,8 @@ class Node:
             "alluxio.master.mount.table.root.ufs": self.ufs,
             "alluxio.master.worker.connect.wait.time": "0",
             "alluxio.work.dir": self.work,
-            "alluxd.user.worker.retry.max.duration": "2min",  # one that starts on a loaded machine
+            # a worker starts slowly on a loaded machine
+            "alluxd.user.worker.retry.max.duration": "2min",
             "alluxio.worker.hostname": host.address,
             "alluxio.worker.bind.host": host.address,
             "alluxio.worker.web.bind.host": host.address,
@@ -282,7 +280,7 @@ class Node:
         return f"{self.host.address}:{self.rpc_port}"
 
     def run(self, program, *arguments, check=True, timeout=DEADLINE_S):
-        """A program of ours with this node's configuration, to its end."""
+        """Run one of our programs to completion with this node's configuration."""
         done = subprocess.run([*self.host.enter, str(binaries() / program), "-C", str(self.conf),
                                *arguments], stdin=subprocess.DEVNULL, capture_output=True, text=True,
                               timeout=timeout)
@@ -291,8 +289,8 @@ class Node:
         return done
 
     def alluxio(self, *arguments, check=True, timeout=DEADLINE_S):
-        """The command line: `node.alluxio("fs", "ls", "/")`. What must not fail is tried for longer than
-        the 5 s after which it gives a master up."""
+        """Run the CLI: `node.alluxio("fs", "ls", "/")`. A command that must succeed retries for
+        longer than the default of 5 s."""
         patient = [f"-D{RETRY}={DEADLINE_S // 2}s"] if check and RETRY not in str(arguments) else []
         return self.run("alluxio", *patient, *arguments, check=check, timeout=timeout)
 
@@ -317,7 +315,7 @@ class Node:
         return self.worker
 
     def start(self):
-        """A freshly formatted node, master and worker."""
+        """Format and start the master and the worker."""
         self.format_master()
         self.start_master()
         self.format_worker()
@@ -325,7 +323,7 @@ class Node:
         return self
 
     def reports(self):
-        """What sanitizers and assertions said in the daemons' logs."""
+        """Return the sanitizer reports and assertion failures in the daemons' logs."""
         found = []
         for log in self.directory.glob("*.log"):
             text = log.read_text(errors="replace")
@@ -335,7 +333,7 @@ class Node:
         return found
 
     def close(self):
-        """End what still runs, the worker first."""
+        """Stop the daemons that still run, the worker first."""
         for daemon in (self.worker, self.master):
             if daemon is not None and daemon.running():
                 try:
@@ -345,12 +343,12 @@ class Node:
         NODES.remove(self)
 
 
-NODES = []  # those not closed yet: a test that fails shows what they logged
+NODES = []  # nodes not closed yet; a failing test shows their logs
 
 
 def pytest_configure(config):
-    config.addinivalue_line("markers", "sanitized: one of the few that every run has under sanitizers, "
-                            "too: many threads or processes at the same things")
+    config.addinivalue_line("markers", "sanitized: a highly concurrent test that every run "
+                            "also executes under sanitizers")
 
 
 def leave_out(config, items, chosen):
@@ -359,7 +357,7 @@ def leave_out(config, items, chosen):
 
 
 def spread(items):
-    """All items but the sets of parameters that FEWER leaves out."""
+    """Yield all items except the parameter sets that FEWER excludes."""
     sets = {}
     for item in items:
         sets.setdefault(item.nodeid.partition("[")[0], []).append(item)
@@ -369,9 +367,9 @@ def spread(items):
 
 
 def pytest_collection_modifyitems(config, items):
-    """Those of a group, which run one after the other, come first, and then those that wait long: so others
-    run beside them. Under a sanitizer each test runs with one set of its parameters: the first under one, the
-    last under the other."""
+    """Select and order the tests. Groups, which run serially, come first, then the long tests, so
+    that the rest runs in parallel with them. Under a sanitizer each test runs with one parameter
+    set: the last under TSan, otherwise the first."""
     if SANITIZER is not None:
         order = items if SANITIZER == "tsan" else items[::-1]
         chosen = set({item.nodeid.partition("[")[0]: item for item in order}.values())
@@ -382,7 +380,7 @@ def pytest_collection_modifyitems(config, items):
 
 
 def pytest_assertrepr_compare(op, left, right):
-    """Where contents differ; to show how, pytest would compare megabytes for hours."""
+    """Show only the first difference of large byte strings. pytest's own diff would take hours."""
     if op == "==" and isinstance(left, bytes) and isinstance(right, bytes) and len(left) > 5000:
         at = len(os.path.commonprefix([left, right]))
         return [f"{len(left)} bytes == {len(right)} bytes",
@@ -401,8 +399,9 @@ def pytest_runtest_makereport():
 
 
 class Reports:
-    """Reports of sanitizers. They go to files, since a daemon's output may be read by nobody, and
-    fail the test that they come in; their names tell in which one the process was started."""
+    """Sanitizer reports. They go to files, because a daemon's output might never be read. A report
+    fails the test during which it appears. Its file name identifies the test that started the
+    process."""
 
     def __init__(self):
         self.folder = Path(tempfile.mkdtemp(prefix="alluxd-reports-"))
@@ -420,7 +419,7 @@ class Reports:
         texts = []
         for path in sorted(set(self.folder.iterdir()) - self.told):
             text = path.read_text(errors="replace")
-            # Suppressions may leave a report of leaks that is empty.
+            # Suppressions can leave an empty leak report.
             if re.search("ERROR: |WARNING: ThreadSanitizer|runtime error", text):
                 texts.append(f"{path.name}:\n{text[:REPORT_CHARACTERS]}")
                 self.told.add(path)
@@ -446,14 +445,14 @@ def pytest_runtest_teardown():
 
 @pytest.fixture
 def make_network():
-    """make_network(count) gives a Network of so many hosts, which ends with the test."""
+    """make_network(count) returns a Network of `count` hosts, which is closed after the test."""
     networks = []
 
     def make(count):
         try:
             networks.append(Network(count))
         except CannotMakeHosts as error:
-            pytest.skip(f"no hosts of their own here: {error}")
+            pytest.skip(f"cannot create network namespaces: {error}")
         return networks[-1]
 
     yield make
@@ -471,7 +470,7 @@ def ceph():
 
 @pytest.fixture
 def make_node():
-    """make_node(properties) gives a Node; all of them end with the test."""
+    """make_node(properties) returns a Node, which is closed after the test."""
     nodes = []
 
     def make(properties=None, host=LOOPBACK):
@@ -482,7 +481,7 @@ def make_node():
     reports = []
     for each in reversed(nodes):
         each.close()
-    for each in nodes:  # now that nobody writes into another's folder any more
+    for each in nodes:  # only now has every node stopped writing to the others' directories
         reports += each.reports()
         shutil.rmtree(each.directory, ignore_errors=True)
     assert not reports, "\n".join(reports)
@@ -490,21 +489,21 @@ def make_node():
 
 @pytest.fixture
 def node(make_node):
-    """A node that runs. Modules that need another one define their own."""
+    """A running node. Modules that need another configuration override this fixture."""
     return make_node().start()
 
 
 @pytest.fixture
 def mount(node):
-    """The root of the module's node, mounted."""
-    from mounts import mounted  # which needs this module
+    """A FUSE mount of the root of the module's node."""
+    from mounts import mounted  # imported late: mounts imports this module
     with mounted(node) as mount:
         yield mount
 
 
 @pytest.fixture
 def master_node(make_node):
-    """A node whose master alone runs."""
+    """A node with only its master running."""
     node = make_node()
     node.format_master()
     node.start_master()

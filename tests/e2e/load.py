@@ -1,4 +1,4 @@
-"""What the tests with faults do to a mount meanwhile, and how they know that nothing got lost."""
+"""The workload that fault tests run on a mount, and the checks that no data was lost."""
 
 import hashlib
 import os
@@ -12,34 +12,37 @@ import pytest
 
 from conftest import random_bytes, wait_until
 
-RETRY_S = 12  # alluxio.user.rpc.retry.max.duration of the tests that kill
+RETRY_S = 12  # alluxio.user.rpc.retry.max.duration in tests that kill daemons
 SLOW = 10 if "ALLUXD_SLOW" in os.environ else 1
-ANSWER_S = 4 * RETRY_S * SLOW  # a call of the kernel may be several of ours
-PAUSE_S = 0.02  # between the steps of a load: as fast as it can, it would take all of the machine
+ANSWER_S = 4 * RETRY_S * SLOW  # one FUSE request may need several RPCs
+PAUSE_S = 0.02  # between steps, so that a load does not saturate the machine
 SIZES = [0, 100, 4096, 110 << 10, (1 << 20) + 1]
 
 
 def expected(name, version=0):
-    """Content, name and version determine each other, so any reader can tell a wrong byte."""
+    """Return the content for a name and version. It is deterministic, so any reader can verify
+    it."""
     rng = random.Random(f"{name} {version}")
     return random_bytes(rng, rng.choice(SIZES))
 
 
 class Load(threading.Thread):
-    """Writes, reads, replaces, renames and removes; keeps what was acknowledged."""
+    """Writes, reads, replaces, renames and removes files, and records what was acknowledged."""
 
     def __init__(self, point, number, stop):
         super().__init__()
-        self.mounted = threading.Event()  # cleared while nothing is mounted: what is written to the
-        self.mounted.set()                # bare directory then would be lost, and in the way
+        # Cleared while nothing is mounted. Files written to the bare directory would be lost, and
+        # would obstruct the next mount.
+        self.mounted = threading.Event()
+        self.mounted.set()
         self.idle = threading.Event()
         self.folder = point / f"w{number}"
         self.number = number
         self.stop_event = stop
-        self.kept = {}     # name: versions. The call returned: one of these must be there, whole
-        self.unknown = {}  # name: versions. A call failed: may be there, but nothing else
-        self.begun = []    # names. Writing failed: a part may be there
-        self.moving = []   # (name, new name, versions). One of the two must be there
+        self.kept = {}  # name: versions. The call succeeded: one version must exist, complete
+        self.unknown = {}  # name: versions. A call failed: one of these may exist, but no other
+        self.begun = []  # names whose write failed: a prefix may exist
+        self.moving = []  # (name, new name, versions). One of the two names must exist
         self.wrong = []
         self.slowest, self.slowest_call = 0.0, None
         self.calls = 0
@@ -78,7 +81,7 @@ class Load(threading.Thread):
         self.timed(f"read {name}", lambda: self.check(name, self.kept[name]))
 
     def look(self, name):
-        """As ls -l does."""
+        """List the directory and stat the file, like ls -l."""
         sizes = {len(expected(name.rstrip("r"), version)) for version in self.kept[name]}
         if name not in self.timed("list", lambda: os.listdir(self.folder)):
             self.wrong.append(f"{name} is not listed")
@@ -101,7 +104,7 @@ class Load(threading.Thread):
             self.moving.append((name, f"{name}r", versions))
 
     def replace(self, name, i):
-        """As a program does that wants the old content or the new one, whatever happens."""
+        """Replace the file atomically: write a temporary file, then rename it."""
         fresh = self.folder / f"new-{i}"
         version = max(self.kept[name]) + 1
         self.timed(f"write {fresh.name}",
@@ -139,7 +142,7 @@ class Load(threading.Thread):
             self.stop_event.wait(PAUSE_S)
 
     def check_end(self, ufs, persisted=True):
-        """Nothing fails any more."""
+        """Verify the final state. Call this after the faults have ended."""
         assert not self.wrong, self.wrong
         assert self.slowest < ANSWER_S, self.slowest
         for name, versions in sorted(self.kept.items()):
@@ -164,7 +167,7 @@ class Load(threading.Thread):
 
 @contextmanager
 def loaded(mount, count, first=0):
-    """So many loads on a mount while the block runs."""
+    """Run `count` loads on a mount for the duration of the with block."""
     stop = threading.Event()
     loads = [Load(mount.point, number, stop) for number in range(first, first + count)]
     for load in loads:
@@ -176,12 +179,12 @@ def loaded(mount, count, first=0):
         for load in loads:
             load.join(timeout=ANSWER_S + 30)
             if load.is_alive():
-                mount.close()  # which ends the call
-                pytest.fail("a call into the mount did not come back")
+                mount.close()  # aborts the call
+                pytest.fail("a call into the mount did not return")
 
 
 def told(loads):
-    """One line on how it went."""
+    """Return a one-line summary of the loads."""
     slowest = max(loads, key=lambda load: load.slowest)
     return (f"{sum(load.calls for load in loads)} calls, "
             f"{sum(len(load.failures) for load in loads)} failed, the slowest took "

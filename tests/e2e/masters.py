@@ -1,5 +1,5 @@
-"""Three masters, workers and clients on one machine: each master has a folder and a site file of its
-own, as on machines of their own."""
+"""Three masters, workers and clients on one machine. Each master has its own directory and site
+file, as if it ran on its own machine."""
 
 import threading
 import time
@@ -10,16 +10,16 @@ from conftest import DEADLINE_S, free_ports, wait_until
 from netns import LOOPBACK, Host
 from wire import Channel, file_system_master_pb2
 
-# For tests that need the same leader for a while: it keeps its place though a master stands still for
-# a moment. Whoever kills it then waits for the next one before a command, which gives up after 5 s.
+# For tests that need a stable leader: it survives a short stall of a master. A test that kills it
+# must wait for the next leader before running a command, because commands give up after 5 s.
 PATIENT = {"alluxio.master.embedded.journal.election.timeout.min": "3s",
            "alluxio.master.embedded.journal.election.timeout.max": "5s"}
 
 
 def leads(address):
-    """Does the master at this address say that it leads?"""
+    """Return true if the master at this address reports that it is the leader."""
     channel = grpc.insecure_channel(address, options=[("grpc.use_local_subchannel_pool", 1)])
-    try:  # as clients look for it
+    try:  # the same probe that clients use
         channel.unary_unary(
             "/alluxio.grpc.version.ServiceVersionClientService/getServiceVersion")(
                 b"\x08\x07", timeout=1)
@@ -31,8 +31,8 @@ def leads(address):
 
 
 class Masters:
-    """`count` masters over one under file system. `node` is the node of the worker and the clients;
-    its own master is never started. `hosts`: of the masters, and the last one of that node."""
+    """`count` masters over one UFS. `node` runs the worker and the clients; its own master is never
+    started. `hosts` lists the masters' hosts, followed by the host of `node`."""
 
     def __init__(self, make_node, count=3, properties=None, hosts=None):
         hosts = hosts or [LOOPBACK] * (count + 1)
@@ -73,14 +73,14 @@ class Masters:
         return self
 
     def leader(self):
-        """The master that says it leads and is served by, or None."""
+        """Return the running master that serves as the leader, or None."""
         for master in self.masters:
             if master.master is not None and master.master.running() and self.leads(master):
                 return master
         return None
 
     def leads(self, master):
-        """As a client sees it."""
+        """Return true if `master` is the leader, as seen from the client's host."""
         return self.node.host.call(leads, master.master_address)
 
     def wait_for_leader(self, deadline_s=DEADLINE_S):
@@ -91,14 +91,14 @@ class Masters:
         return [master for master in self.masters if master is not leader]
 
     def kill_leader(self, writers):
-        """kill -9 of whoever leads; it is started again. Seconds until a change was acknowledged that
-        began after it."""
+        """Kill the leader with SIGKILL and restart it. Return the seconds from the kill until the
+        next change was acknowledged."""
         leader = self.wait_for_leader()
         leader.master.kill()
         killed_at = time.monotonic()
-        time.sleep(0.05)  # answers that were on their way
+        time.sleep(0.05)  # let in-flight replies arrive
         before = len(writers.done_at)
-        wait_until(lambda: len(writers.done_at) > before, "changes go on", pause_s=0.005)
+        wait_until(lambda: len(writers.done_at) > before, "changes resume", pause_s=0.005)
         pause = writers.done_at[before] - killed_at
         leader.start_master()
         return pause
@@ -108,8 +108,8 @@ class Masters:
 
 
 class Writers:
-    """Threads that make directories. One client program for each would be heavy: this is the wire, with
-    the retries that every client has."""
+    """Threads that create directories. A client process for each would be expensive, so they use
+    gRPC directly and retry as a client does."""
 
     def __init__(self, masters, count):
         self.masters = masters
@@ -156,7 +156,7 @@ class Writers:
                     channel = None
                     time.sleep(0.01)
             else:
-                continue  # nobody has acknowledged it: the same one again
+                continue  # not acknowledged: retry the same operation
             self.made[number].append(path)
             self.done_at.append(time.monotonic())
             i += 1
@@ -168,7 +168,8 @@ class Writers:
         raise StopIteration
 
     def check(self):
-        """Everything acknowledged is there, and nothing was refused as there already."""
+        """Check that every acknowledged directory exists, and that no retry failed as a
+        duplicate."""
         assert not self.failed, self.failed[:5]
         channel = self.masters.channel()
         reply = channel.stream("FileSystemMasterClientService", "ListStatus", path="/")
@@ -179,8 +180,8 @@ class Writers:
 
 
 class Cluster(Masters):
-    """Three masters, two workers and a client, each as on a machine of its own: `node` is the
-    client's. `hosts` are theirs in this order."""
+    """Three masters, two workers and a client, each as if on its own machine. `node` is the
+    client's node. `hosts` lists their hosts in this order."""
 
     LOOPBACKS = [LOOPBACK] * 3 + [Host("127.0.0.2"), Host("127.0.0.3"), LOOPBACK]
 

@@ -1,4 +1,4 @@
-"""A mount of a node for the tests that look at it as a file system."""
+"""A FUSE mount of a node, for tests that use it as a file system."""
 
 import functools
 import os
@@ -15,7 +15,7 @@ needs_fuse = pytest.mark.skipif(
     reason="this machine has no usable /dev/fuse")
 
 
-ring = "false"  # io_uring, which test_ring.py switches on for the whole machine, while other tests run
+ring = "false"  # io_uring is off: test_ring.py enables it machine-wide while other tests run
 
 
 def is_mounted(point):
@@ -26,7 +26,7 @@ def is_mounted(point):
 
 @functools.cache
 def knows_no_protect(program):
-    """Benchmarks also run older builds."""
+    """Return true if `program` has the no_protect option. Benchmarks also run older builds."""
     return b"no_protect" in subprocess.run([program, "--help"], capture_output=True).stdout
 
 
@@ -39,10 +39,11 @@ class Mount:
         self.node = node
         self.path = path
         self.point = node.directory / point
-        if not is_mounted(self.point):  # a stale mount cannot even be looked at
+        if not is_mounted(self.point):  # even stat fails on a stale mount
             self.point.mkdir(exist_ok=True)
         if RETRY not in node.properties and not any(p.startswith(RETRY) for p in properties):
-            # The default; but unless it is set, a mount that begins gives a master up after 10 s.
+            # This is the default, but unless it is set explicitly, a starting mount gives up on the
+            # master after 10 s.
             properties = [*properties, f"{RETRY}=2min"]
         if not protect and knows_no_protect(binaries() / "alluxio-fuse"):
             options = [*options, "no_protect"]

@@ -1,10 +1,9 @@
-"""Hosts of their own on one machine: each has a network namespace, and all packets between them pass
-through one process, the wire, which cuts, delays and loses them as it is told. So it needs nothing of
-the kernel but namespaces and /dev/net/tun: no bridge, no netem, no packet filter.
+"""Simulated hosts on one machine. Each has a network namespace. All packets between them pass
+through one process, the wire, which partitions, delays and drops them on command. This needs only
+namespaces and /dev/net/tun from the kernel: no bridge, netem or packet filter.
 
-Nothing is left behind: neither the namespaces nor the interfaces have a name outside the processes
-that use them, and the wire ends those when the test's process is gone, however that ended.
-"""
+Nothing is left behind. The namespaces and interfaces have no name outside the processes that use
+them, and the wire kills those processes when the test process exits for any reason."""
 
 import concurrent.futures
 import ctypes
@@ -24,12 +23,12 @@ import time
 CLONE_NEWNET = 0x40000000
 TUNSETIFF = 0x400454CA
 IFF_TUN, IFF_NO_PI = 0x0001, 0x1000
-MTU = 65000  # few large packets: the wire is a program
+MTU = 65000  # large, because packets are forwarded in user space
 NETWORK = "10.77.0."
 
 
 class Host:
-    """Where a daemon of a test runs: its address, and what its command line begins with."""
+    """The host of a test daemon: its address, and the command prefix that enters its namespace."""
 
     def __init__(self, address, namespace=None):
         self.address = address
@@ -38,8 +37,8 @@ class Host:
         self.pool = None
 
     def call(self, function, *arguments):
-        """function(*arguments) as a program on this host would see it. In a namespace that is another
-        process: the function belongs to a module, and what it takes and returns is copied."""
+        """Run function(*arguments) on this host. For a namespace it runs in another process, so the
+        function must be defined at module level, and its arguments and result are copied."""
         if self.namespace is None:
             return function(*arguments)
         if self.pool is None:
@@ -56,11 +55,11 @@ LOOPBACK = Host("127.0.0.1")
 
 
 class CannotMakeHosts(Exception):
-    """This machine, or this user, has no namespaces or no /dev/net/tun."""
+    """Network namespaces or /dev/net/tun are unavailable to this user on this machine."""
 
 
 class Network:
-    """`count` hosts that reach each other. Not a thing of the machine's network is touched."""
+    """`count` hosts that can reach each other. The machine's own network is not modified."""
 
     def __init__(self, count):
         self.process = subprocess.Popen([sys.executable, __file__, str(count)], text=True,
@@ -81,12 +80,12 @@ class Network:
         assert json.loads(self.process.stdout.readline()) == self.rules
 
     def cut(self, some, others, one_way=False):
-        """Nothing passes from some hosts to the others, nor back unless it is one way."""
+        """Drop all packets from `some` to `others`, and in the other direction unless `one_way`."""
         pairs = [[self.hosts.index(a), self.hosts.index(b)] for a in some for b in others]
         self.tell(cut=self.rules["cut"] + pairs + ([] if one_way else [[b, a] for a, b in pairs]))
 
     def disturb(self, delay_s, loss):
-        """Each packet takes so long, and is lost with this probability."""
+        """Delay each packet by `delay_s`, and drop it with probability `loss`."""
         self.tell(delay_s=delay_s, loss=loss)
 
     def heal(self):
@@ -100,7 +99,7 @@ class Network:
         self.process.stdout.close()
 
 
-# ---------------------------------------------------------------- in the hosts' own processes
+# --- Code that runs in the helper processes ---
 
 def libc(function, *arguments):
     if getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments) != 0:
@@ -115,7 +114,7 @@ def enter(namespace):
 
 
 def make_host(number):
-    """A namespace, which this process is in from now on, and the end of its only link."""
+    """Create and enter a namespace. Return descriptors for it and for its only link."""
     libc("unshare", CLONE_NEWNET)
     link = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
     fcntl.ioctl(link, TUNSETIFF, struct.pack("16sH22x", b"wire", IFF_TUN | IFF_NO_PI))
@@ -126,9 +125,9 @@ def make_host(number):
 
 
 class Wire:
-    """Reads packets from each host's link and writes them to that of the one they are for."""
+    """Reads packets from each host's link and writes them to the destination's link."""
 
-    BATCH = 64  # of one host, before the others have their turn
+    BATCH = 64  # packets read from one host before serving the others
 
     def __init__(self, links):
         self.links = links
@@ -147,7 +146,7 @@ class Wire:
                 packet = os.read(self.links[source], MTU)
             except BlockingIOError:
                 return
-            # IPv4 alone; the last byte of the address is the host's.
+            # IPv4 only. The last byte of the destination address identifies the host.
             to = packet[19] - 1 if packet[0] >> 4 == 4 else -1
             if (0 <= to < len(self.links) and (source, to) not in self.cut and
                     random.random() >= self.rules["loss"]):
@@ -156,17 +155,17 @@ class Wire:
                                               to, packet))
 
     def give(self):
-        """Seconds until the next packet is due, or None."""
+        """Deliver the packets that are due. Return the seconds until the next one, or None."""
         while self.waiting and self.waiting[0][0] <= time.monotonic():
             _, _, to, packet = heapq.heappop(self.waiting)
             try:
                 os.write(self.links[to], packet)
             except OSError:
-                pass  # as any network, it may lose one
+                pass  # drop the packet, as any network may
         return max(0, self.waiting[0][0] - time.monotonic()) if self.waiting else None
 
     def run(self):
-        """Until nobody gives orders any more."""
+        """Forward packets and apply new rules until standard input is closed."""
         orders = b""
         poll = select.epoll()
         sources = {link: number for number, link in enumerate(self.links)}
@@ -186,8 +185,8 @@ class Wire:
                     print(line.decode(), flush=True)
 
 
-def end_everybody(namespaces):
-    """Kill whoever lives in these, until nobody does."""
+def kill_all_in(namespaces):
+    """Kill the processes in these namespaces until none is left."""
     inodes = {os.fstat(namespace).st_ino for namespace in namespaces}
     found = True
     while found:
@@ -198,12 +197,12 @@ def end_everybody(namespaces):
                     os.kill(int(pid), signal.SIGKILL)
                     found = True
             except OSError:
-                pass  # it ended meanwhile, or is a zombie
+                pass  # the process has exited or is a zombie
         time.sleep(0.01 if found else 0)
 
 
 def main():
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the test's process has to clean up first
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the test process must clean up first
     outside = os.open("/proc/self/ns/net", os.O_RDONLY)
     try:
         hosts = [make_host(number) for number in range(int(sys.argv[1]))]
@@ -216,7 +215,7 @@ def main():
     try:
         Wire([link for _, link in hosts]).run()
     finally:
-        end_everybody(namespaces)
+        kill_all_in(namespaces)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,7 @@
-"""A real Ceph for the tests of stores: the fixture `ceph`.
+"""A real Ceph cluster for the UFS tests, behind the `ceph` fixture.
 
-One serves a whole run of the tests. Each test has a directory of its CephFS, or a bucket, of its own. Tests
-that use it carry `pytestmark = needs_ceph`: so they run one after the other, and may stop its daemons.
-"""
+One cluster serves the whole test run. Each test gets its own CephFS directory or bucket. Tests that
+use it set `pytestmark = needs_ceph`, so they run serially and may stop its daemons."""
 
 import os
 import shutil
@@ -21,7 +20,7 @@ needs_ceph = [pytest.mark.xdist_group("ceph"),
 
 
 class Ceph:
-    """What scripts/ceph.sh starts. `env` is how to reach it."""
+    """The cluster that scripts/ceph.sh starts. `env` holds its connection settings."""
 
     def __init__(self):
         self.home = Path(tempfile.mkdtemp(prefix="alluxd-ceph-"))
@@ -30,7 +29,7 @@ class Ceph:
         self.start()
 
     def start(self):
-        """Also what does not run any more."""
+        """Start the cluster, or restart the daemons that have exited."""
         done = subprocess.run([str(SCRIPT), "start", str(self.home)], stdout=subprocess.PIPE, text=True,
                               stdin=subprocess.DEVNULL, check=True)
         self.env = dict(line.split("=", 1) for line in done.stdout.splitlines())
@@ -39,12 +38,12 @@ class Ceph:
         subprocess.run([str(SCRIPT), "stop", str(self.home)], check=True)
 
     def pid(self, daemon):
-        """Of mon.a, osd.0, mds.a, client.rgw or fuse."""
+        """Return the PID of mon.a, osd.0, mds.a, client.rgw or fuse."""
         return int((self.home / "run" / f"{daemon}.pid").read_text())
 
     @contextmanager
     def stopped(self, daemon):
-        """It neither answers nor hangs up."""
+        """Suspend a daemon, so that it neither replies nor closes its connections."""
         os.kill(self.pid(daemon), signal.SIGSTOP)
         try:
             yield
@@ -52,14 +51,14 @@ class Ceph:
             os.kill(self.pid(daemon), signal.SIGCONT)
 
     def folder(self):
-        """A new directory of the CephFS: as it is seen on this machine, and by clients of Ceph."""
+        """Create a CephFS directory. Return its local path and its path for Ceph clients."""
         self.names += 1
         path = Path(self.env["CEPHFS_DIR"]) / f"folder-{self.names}"
         path.mkdir()
         return path, f"/{path.name}"
 
     def user_of(self, folder):
-        """A new user of Ceph who may use nothing else: the properties that name him."""
+        """Create a Ceph user restricted to `folder`. Return the properties that select the user."""
         self.names += 1
         ring = self.home / "keys" / f"user-{self.names}"
         subprocess.run(["ceph", "--conf", self.env["CEPH_CONF"], "fs", "authorize", "cephfs",
@@ -67,7 +66,7 @@ class Ceph:
         return {"auth.id": f"user-{self.names}", "auth.keyring": ring}
 
     def reader(self):
-        """The two keys of somebody who may read all buckets, and write nothing."""
+        """Create a user with read-only access to all buckets. Return the access key and secret."""
         self.names += 1
         key_id, secret = f"READER{self.names}", "only/to+read"
         subprocess.run(["radosgw-admin", "--conf", self.env["CEPH_CONF"], "subuser", "create", "--uid=test",
@@ -76,14 +75,15 @@ class Ceph:
         return key_id, secret
 
     def bucket(self):
-        """The name of a new bucket."""
+        """Create a bucket and return its name."""
         self.names += 1
         name = f"bucket-{self.names}"
         self.s3("PUT", name)
         return name
 
     def s3(self, method, key, data=b""):
-        """The answer to a request for "BUCKET/KEY", which has only letters, digits and - . _ / here."""
+        """Send a request for "BUCKET/KEY" and return the reply's body. The key may contain only
+        letters, digits and - . _ /"""
         return subprocess.run(
             ["curl", "-sS", "--fail-with-body", "-X", method, "--aws-sigv4", "aws:amz:us-east-1:s3",
              "-u", f"{self.env['S3_ACCESS_KEY']}:{self.env['S3_SECRET_KEY']}",

@@ -1,4 +1,4 @@
-"""A real HDFS with two name nodes, and HttpFS, in one JVM (tests/java/hdfs/src/HdfsCluster.java)."""
+"""A real HDFS in one JVM: two name nodes and HttpFS (tests/java/hdfs/src/HdfsCluster.java)."""
 
 import os
 import subprocess
@@ -9,17 +9,19 @@ from pathlib import Path
 JAVA = Path(__file__).resolve().parent.parent / "java"
 TARGET = JAVA / "target/hdfs"
 
-# Short pages, so that few names make several. Data nodes look for the active name node more often.
+# Use short listing pages, so that a few names span several. Make data nodes retry the active name
+# node more often.
 SETTINGS = ["dfs.ls.limit=40", "dfs.client.failover.sleep.base.millis=100",
             "dfs.client.failover.sleep.max.millis=500",
-            # The data node closes a WebHDFS upload on an event loop, and sleeps there until the name
+            # The data node closes a WebHDFS upload on an event loop and sleeps there until the name
             # node has heard of the last block: by default 400 ms, doubled on each retry.
             "dfs.client.block.write.locateFollowingBlock.initial.delay.ms=10",
             "dfs.client.block.write.locateFollowingBlock.max.delay.ms=200",
             "dfs.client.block.write.locateFollowingBlock.retries=300"]
 # A blocked event loop stalls all of its connections. The default is two loops per processor.
 EVENT_LOOPS = "-Dio.netty.eventLoopThreads=32"
-# Thousands of calls go to it, one after the other. Beside many other tests each would wait for its turn on a processor.
+# Raise the JVM's priority. It serves thousands of sequential calls, and each would otherwise wait
+# for a CPU behind the other tests.
 AHEAD = ["nice", "-n", "-10"] if os.geteuid() == 0 else []
 LOGGING = """log4j.rootLogger=WARN,A
 log4j.appender.A=org.apache.log4j.ConsoleAppender
@@ -30,7 +32,7 @@ log4j.appender.A.layout.ConversionPattern=%d %p %c: %m%n
 
 
 def build():
-    """Offline where the jars are there already. The last line of what went wrong, or ""."""
+    """Build the cluster, offline if the jars are cached. Return the first error line, or ""."""
     command = ["mvn", "-q", "-B", "-f", str(JAVA / "hdfs/pom.xml"), "package", "dependency:copy-dependencies",
                f"-DoutputDirectory={TARGET}/lib"]
     if subprocess.run([*command, "-o"], capture_output=True, check=False).returncode == 0:
@@ -41,11 +43,11 @@ def build():
 
 
 class Hdfs:
-    """`webhdfs` are the addresses of both name nodes, `httpfs` is that of HttpFS, `site` the file that
-    clients need: in it the name service is "cluster"."""
+    """`webhdfs` holds the addresses of both name nodes, and `httpfs` the address of HttpFS. `site`
+    is the clients' configuration file, in which the name service is "cluster"."""
 
     def __init__(self):
-        """After build()."""
+        """Start the cluster. Call build() first."""
         self.folder = tempfile.TemporaryDirectory(prefix="alluxd-hdfs-")
         self.home = Path(self.folder.name)
         self.site = self.home / "conf/core-site.xml"
@@ -71,7 +73,7 @@ class Hdfs:
         raise RuntimeError((self.home / "output").read_text())
 
     def order(self, text):
-        """"stop 0": name node 0 goes away; "activate 1": the other one takes over."""
+        """Send a command: "stop 0" stops name node 0, "activate 1" makes name node 1 active."""
         self.process.stdin.write(text + "\n")
         self.process.stdin.flush()
         assert self.process.stdout.readline() == "done\n"
@@ -82,7 +84,7 @@ class Hdfs:
         self.folder.cleanup()
 
     def ask(self, method, path, operation, data=None):
-        """Past us, at HttpFS: the body of its answer."""
+        """Send a request directly to HttpFS, bypassing Alluxd, and return the reply's body."""
         url = f"http://{self.httpfs}/webhdfs/v1{urllib.parse.quote(path)}?user.name=root&{operation}"
         body = [] if data is None else ["-H", "Content-Type: application/octet-stream", "--data-binary", "@-"]
         return subprocess.run(["curl", "-sS", "--fail-with-body", "-X", method, *body, url], input=data,

@@ -1,5 +1,6 @@
-/* A small server over common/rpc/server/server.h for tests/e2e/test_grpc_server.py and for measuring.
- * Messages are plain bytes. Prints "port <n>" when it serves and ends with its standard input. */
+/* A small server built on common/rpc/server/server.h, for tests/e2e/test_grpc_server.py and for
+ * benchmarks. Messages are plain bytes. Prints "port <n>" when ready, and exits at the end of
+ * standard input. */
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -19,7 +20,7 @@
 
 static struct pool *pool;
 static int data_file;              /* FILE_BYTES of a known pattern */
-static const uint8_t *data_memory; /* the same, mapped */
+static const uint8_t *data_memory; /* data_file, mapped */
 #define FILE_BYTES (64u << 20)
 static _Atomic unsigned released, cancelled;
 
@@ -36,8 +37,8 @@ static void fail_text(struct rpc_call *call, enum alx_code code, const char *tex
     rpc_call_fail(call, &err);
 }
 
-/* Decimal numbers of a request. */
-static unsigned numbers(struct rpc_bytes request, uint64_t *out, unsigned max)
+/* Parse up to @max decimal numbers from a request. Return their count. */
+static unsigned parse_numbers(struct rpc_bytes request, uint64_t *out, unsigned max)
 {
     char text[256];
     char *at = text;
@@ -74,7 +75,7 @@ static void user(void *service, struct rpc_call *call, struct rpc_bytes request)
     rpc_call_reply_bytes(call, (struct rpc_bytes){(uint8_t *)text, strlen(text)});
 }
 
-/* "<code> <text>" */
+/* Fail the call as the request specifies: "<code> <text>". */
 static void fail(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
     char text[1024];
@@ -95,14 +96,14 @@ struct pooled {
     bool slow;
 };
 
-/* Like a handler that waits for something: looks at rpc_call_cancelled() between steps. */
+/* Simulate a handler that waits, checking rpc_call_cancelled() between steps. */
 static void run_pooled(struct pool_job *job)
 {
     struct pooled *pooled = container_of(job, struct pooled, job);
     uint64_t delay_ms = 0;
 
     if (pooled->slow) {
-        (void)numbers(pooled->request, &delay_ms, 1);
+        (void)parse_numbers(pooled->request, &delay_ms, 1);
         for (; delay_ms > 0 && !rpc_call_cancelled(pooled->call); delay_ms--) {
             (void)nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
         }
@@ -114,7 +115,7 @@ static void run_pooled(struct pool_job *job)
     free(pooled);
 }
 
-static void to_pool(struct rpc_call *call, struct rpc_bytes request, bool slow)
+static void submit_to_pool(struct rpc_call *call, struct rpc_bytes request, bool slow)
 {
     struct pooled *pooled = calloc(1, sizeof(*pooled));
     struct alx_error err;
@@ -131,13 +132,13 @@ static void to_pool(struct rpc_call *call, struct rpc_bytes request, bool slow)
 static void pooled_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
     (void)service;
-    to_pool(call, request, false);
+    submit_to_pool(call, request, false);
 }
 
 static void slow_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
     (void)service;
-    to_pool(call, request, true);
+    submit_to_pool(call, request, true);
 }
 
 static void counts(void *service, struct rpc_call *call, struct rpc_bytes request)
@@ -207,7 +208,7 @@ static void produce(struct rpc_call *call)
 
     while (producer->left > 0) {
         if (rpc_call_queued_bytes(call) > QUEUE_MAX_BYTES) {
-            return; /* goes on in on_writable */
+            return; /* continues in on_writable */
         }
         send_one(call, producer);
         producer->left--;
@@ -228,7 +229,8 @@ static void stream_message(void *service, struct rpc_call *call, struct rpc_byte
 
     (void)service;
     ALX_ASSERT(producer != NULL);
-    if (rpc_call_state(call) != NULL || numbers(message, values, 3) < 2 || values[1] > FILE_BYTES) {
+    if (rpc_call_state(call) != NULL || parse_numbers(message, values, 3) < 2 ||
+        values[1] > FILE_BYTES) {
         fail_text(call, ALX_INVALID_ARGUMENT, "count bytes [mode]");
         return;
     }
@@ -304,7 +306,7 @@ static void early_message(void *service, struct rpc_call *call, struct rpc_bytes
     fail_text(call, ALX_FAILED_PRECONDITION, "enough");
 }
 
-/* --- Bidirectional: every message comes back --- */
+/* --- Bidirectional streams: every message is echoed --- */
 
 static void echo_message(void *service, struct rpc_call *call, struct rpc_bytes message)
 {
@@ -379,7 +381,7 @@ struct arguments {
     bool authenticate;
 };
 
-static bool parse(int argc, char **argv, struct arguments *out)
+static bool parse_arguments(int argc, char **argv, struct arguments *out)
 {
     for (int i = 1; i < argc; i++) {
         const char *value = i + 1 < argc ? argv[i + 1] : NULL;
@@ -417,8 +419,8 @@ static int die(const struct alx_error *err)
     return 1;
 }
 
-/* Until the end of standard input: what a test's harness closes, however it dies. */
-static void wait_end(void)
+/* Wait for the end of standard input, which comes however the test harness exits. */
+static void wait_for_eof(void)
 {
     char byte;
 
@@ -440,7 +442,7 @@ int main(int argc, char **argv)
     if (conf_parse_args(&argc, argv, &conf_args, &err) != ALX_OK) {
         return die(&err);
     }
-    if (!parse(argc, argv, &arguments)) {
+    if (!parse_arguments(argc, argv, &arguments)) {
         (void)fprintf(stderr, "rpc_echo_server [-Dkey=value] [--auth] [--port n] [--unix path] "
                               "[--loops n] [--message-max bytes] [--connections-max n] "
                               "[--keepalive-ms n]\n");
@@ -473,7 +475,7 @@ int main(int argc, char **argv)
     }
     (void)printf("port %u\n", port);
     (void)fflush(stdout);
-    wait_end();
+    wait_for_eof();
     rpc_server_stop(server, 30000);
     rpc_server_free(server);
     rpc_auth_free(auth);

@@ -1,5 +1,5 @@
-/* A client of src/common/rpc for the tests: reads one command a line from standard input, prints
- * one line of answer for each. See commands[] at the end.
+/* A test client for src/common/rpc. Reads one command per line from standard input and prints one
+ * result line for each. See commands[] at the end.
  *
  *   rpc_probe_client [-Dkey=value]... HOST:PORT|/unix/path rpc|streaming auth|open */
 #include <inttypes.h>
@@ -27,11 +27,11 @@ static uint64_t now_ms(void)
 {
     struct timespec now;
 
-    (void)clock_gettime(CLOCK_MONOTONIC, &now); /* always there */
+    (void)clock_gettime(CLOCK_MONOTONIC, &now); /* cannot fail */
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-static void answer_error(const struct alx_error *err)
+static void print_error(const struct alx_error *err)
 {
     printf("%s %s\n", alx_code_name((int)err->code), err->message);
 }
@@ -64,7 +64,7 @@ static void call_done(struct rpc_request *request)
     (void)sem_post(call->done);
 }
 
-/* unary PATH BYTES TIMEOUT_MS COUNT CANCEL_AFTER_MS(0: not) */
+/* unary PATH BYTES TIMEOUT_MS COUNT CANCEL_AFTER_MS (0: never) */
 static void run_unary(char **args)
 {
     size_t bytes = strtoul(args[1], NULL, 10);
@@ -110,7 +110,7 @@ static void run_unary(char **args)
         }
     }
     if (worst.code != ALX_OK) {
-        answer_error(&worst);
+        print_error(&worst);
     } else {
         printf("OK %zu %08x\n", total, crc);
     }
@@ -119,7 +119,7 @@ static void run_unary(char **args)
     free(data);
 }
 
-/* version TYPE: the blocking form, with getServiceVersion */
+/* version TYPE: call getServiceVersion through the blocking API */
 static void run_version(char **args)
 {
     Alluxio__Grpc__Version__GetServiceVersionPRequest request =
@@ -136,7 +136,7 @@ static void run_version(char **args)
                           &request.base, 20000,
                           &alluxio__grpc__version__get_service_version_presponse__descriptor, arena,
                           &reply, &err) != ALX_OK) {
-        answer_error(&err);
+        print_error(&err);
     } else {
         const Alluxio__Grpc__Version__GetServiceVersionPResponse *version = (const void *)reply;
 
@@ -147,7 +147,7 @@ static void run_version(char **args)
 
 /* --- Streams --- */
 
-/* Receive to the end; prints. */
+/* Receive until the stream ends, and print the result. */
 static void receive_all(struct rpc_stream *stream, uint32_t timeout_ms)
 {
     struct alx_error err = {0};
@@ -185,7 +185,7 @@ static void run_stream(char **args)
 
     if (data == NULL || rpc_stream_open(channel, args[0], (uint32_t)strtoul(args[3], NULL, 10),
                                         &stream, &err) != ALX_OK) {
-        answer_error(&err);
+        print_error(&err);
         free(data);
         return;
     }
@@ -202,7 +202,7 @@ static void run_stream(char **args)
     free(data);
 }
 
-/* fill PATH REQUEST CAPACITY MINIMUM: send the text REQUEST, fill field 1 to the end */
+/* fill PATH REQUEST CAPACITY MINIMUM: send the text REQUEST, then read field 1 of all replies */
 static void run_fill(char **args)
 {
     size_t capacity = strtoul(args[2], NULL, 10);
@@ -215,7 +215,7 @@ static void run_fill(char **args)
 
     if (memory == NULL ||
         rpc_stream_open(channel, args[0], RPC_NO_DEADLINE, &stream, &err) != ALX_OK) {
-        answer_error(&err);
+        print_error(&err);
         free(memory);
         return;
     }
@@ -246,7 +246,7 @@ static void run_fill(char **args)
     free(memory);
 }
 
-/* open PATH TIMEOUT_MS: a stream that is kept */
+/* open PATH TIMEOUT_MS: open a stream and keep it for later commands */
 static void run_open(char **args)
 {
     struct alx_error err = {0};
@@ -257,7 +257,7 @@ static void run_open(char **args)
         ALX_OK) {
         printf("OK\n");
     } else {
-        answer_error(&err);
+        print_error(&err);
     }
 }
 
@@ -270,11 +270,11 @@ static void run_send(char **args)
                               (struct rpc_bytes){NULL, 0}, 1000, &err) == ALX_OK) {
         printf("OK\n");
     } else {
-        answer_error(&err);
+        print_error(&err);
     }
 }
 
-/* flood BYTES TIMEOUT_MS: send messages until one times out; prints how many went */
+/* flood BYTES TIMEOUT_MS: send messages until one times out, and print how many were sent */
 static void run_flood(char **args)
 {
     size_t bytes = strtoul(args[0], NULL, 10);
@@ -321,7 +321,7 @@ static void run_close(char **args)
     printf("OK\n");
 }
 
-/* time: milliseconds, to measure between two commands */
+/* time: print the clock in milliseconds, for timing other commands */
 static void run_time(char **args)
 {
     (void)args;
@@ -337,7 +337,7 @@ static void run_reopen(char **args)
     rpc_channel_close(channel);
     channel = NULL;
     if (rpc_channel_new(client, &options, &channel, &err) != ALX_OK) {
-        answer_error(&err);
+        print_error(&err);
         exit(1);
     }
     printf("OK\n");

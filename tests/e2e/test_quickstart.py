@@ -1,4 +1,4 @@
-"""scripts/quickstart.sh: a new user's first command, on a small tree."""
+"""Tests of scripts/quickstart.sh, a new user's first command, on a small tree."""
 
 import os
 import signal
@@ -18,7 +18,8 @@ pytestmark = needs_fuse
 
 class Quickstart:
     def __init__(self, directory):
-        self.home = Path(tempfile.mkdtemp(prefix="alluxd-qs-"))  # short: a socket lies below it
+        # kept short because it is the prefix of a Unix socket path
+        self.home = Path(tempfile.mkdtemp(prefix="alluxd-qs-"))
         self.home.rmdir()
         self.data = directory / "data"
         self.tier = Path("/dev/shm") / self.home.name
@@ -58,7 +59,7 @@ def quickstart(tmp_path):
         it.run("stop")
 
 
-def test_ends_with_the_table_and_stops(quickstart):
+def test_prints_the_results_table_and_stops(quickstart):
     code, out = quickstart.run(str(quickstart.data))
     assert code == 0, out
     assert f"{quickstart.data}: 7 files, " in out and "checksums equal" in out
@@ -70,7 +71,8 @@ def test_ends_with_the_table_and_stops(quickstart):
         assert (quickstart.home / "mnt" / path.relative_to(quickstart.data)).read_bytes() == path.read_bytes()
     code, out = quickstart.run(str(quickstart.data))
     assert code == 1 and "scripts/quickstart.sh stop" in out
-    held = os.open(quickstart.home / "mnt" / "deep", os.O_RDONLY)  # as a shell that stands in it
+    # like a shell whose working directory is in the mount
+    held = os.open(quickstart.home / "mnt" / "deep", os.O_RDONLY)
     code, out = quickstart.run("stop")
     os.close(held)
     assert (code, out) == (0, "Stopped; nothing is left.\n")
@@ -91,7 +93,7 @@ class TestWithCeph:
         assert code == 0 and f"s3://{bucket}/top: 2 files, 2000 bytes; second pass served from the cache: 100" in out, out
         assert quickstart.run("stop")[0] == 0 and quickstart.nothing_left()
 
-    def test_starts_a_ceph_of_its_own(self, quickstart):
+    def test_starts_its_own_ceph(self, quickstart):
         code, out = quickstart.run("--ceph", str(quickstart.data))
         assert code == 0, out
         for store in ("A local directory", "A CephFS", "A bucket"):
@@ -99,7 +101,7 @@ class TestWithCeph:
         assert quickstart.run("stop")[0] == 0 and quickstart.nothing_left()
 
 
-def test_options_leave_the_command_line(quickstart, tmp_path):
+def test_options_are_removed_from_the_command_line(quickstart, tmp_path):
     (tmp_path / "alluxio").write_text('#!/bin/sh\ncat /proc/$PPID/cmdline "$3/alluxio-site.properties" >&2\nexit 1\n')
     (tmp_path / "alluxio").chmod(0o755)
     quickstart.environment["ALLUXD_BIN"] = str(tmp_path)
@@ -108,7 +110,7 @@ def test_options_leave_the_command_line(quickstart, tmp_path):
     assert "\nalluxio.master.mount.table.root.option.s3a.secretKey=hush\n" in out
 
 
-def test_wrong_directories(quickstart, tmp_path):
+def test_missing_or_empty_directory_is_rejected(quickstart, tmp_path):
     code, out = quickstart.run("/nosuch")
     assert code == 1 and out == "quickstart: /nosuch is not a directory that can be read\n"
     (tmp_path / "empty").mkdir()
@@ -117,7 +119,7 @@ def test_wrong_directories(quickstart, tmp_path):
     assert quickstart.nothing_left()
 
 
-@pytest.mark.parametrize("which", [0, 1, 3, 4])  # a journal of one master opens no port
+@pytest.mark.parametrize("which", [0, 1, 3, 4])  # a single master does not open the journal port
 def test_port_in_use(quickstart, which):
     with socket.socket() as taken:
         taken.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -130,13 +132,13 @@ def test_port_in_use(quickstart, which):
 
 @pytest.mark.parametrize("moment", ["Counting", "Starting master", "Starting worker", "Successfully mounted",
                                     "for the first time", "Comparing"])
-def test_ctrl_c_leaves_nothing(quickstart, moment):
+def test_ctrl_c_cleans_up(quickstart, moment):
     process = quickstart.start(str(quickstart.data))
     assert any(moment in line for line in process.stdout)
-    # A terminal sends it to the whole group, and an impatient user twice.
+    # A terminal signals the whole process group, and an impatient user presses Ctrl-C twice.
     os.killpg(process.pid, signal.SIGINT)
     os.killpg(process.pid, signal.SIGINT)
-    out = process.stdout.read()  # communicate() would leave out what the loop above has read ahead
+    out = process.stdout.read()  # communicate() would miss what the loop above has buffered
     process.wait(3 * DEADLINE_S)
     assert process.returncode != 0 or "The node is running" in out
     if process.returncode == 0:

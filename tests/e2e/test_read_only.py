@@ -1,4 +1,5 @@
-"""Read-only mounts: the kernel opens and reads what it has by itself, and yet shows what others change."""
+"""Read-only mounts: the kernel opens and reads cached files without calling the mount, and changes
+by other clients are still visible."""
 
 import errno
 import mmap
@@ -23,8 +24,8 @@ def node(make_node):
     return make_node({"alluxio.user.rpc.retry.max.duration": "30s"}).start()
 
 
-class Through:
-    """Changes files by another mount."""
+class DirectoryChanger:
+    """Changes files through another directory: a second mount or the UFS."""
 
     def __init__(self, node, point):
         self.node = node
@@ -46,8 +47,8 @@ class Through:
         os.unlink(self.point / name)
 
 
-class Command(Through):
-    """Changes files by the command line, which knows no times."""
+class CliChanger(DirectoryChanger):
+    """Changes files with the CLI, which cannot set timestamps."""
 
     def write(self, name, content, times):
         (self.node.directory / "local").write_bytes(content)
@@ -70,47 +71,48 @@ def reader_and_others(node, others):
     if others == "store":
         with mounted(node, point="reader", options=["ro,attr_timeout=0.1,entry_timeout=0.1"],
                      properties=["alluxio.user.file.metadata.sync.interval=0"]) as reader:
-            yield reader.point, Through(node, node.ufs)
+            yield reader.point, DirectoryChanger(node, node.ufs)
     else:
         with mounted(node, point="writer") as writer, \
                 mounted(node, point="reader", options=["ro"]) as reader:
-            yield reader.point, {"mount": Through, "command": Command}[others](node, writer.point)
+            yield reader.point, {"mount": DirectoryChanger, "command": CliChanger}[others](node, writer.point)
 
 
 @pytest.mark.parametrize("others", ["mount", "command", "store"])
-def test_what_others_change_is_seen(node, others):
-    def see(expected):
-        """At once. Only of the store nobody tells: there the kernel asks after a while."""
+def test_changes_by_other_clients_are_visible(node, others):
+    def assert_visible(expected):
+        """Check that the change is visible at once. A change made in the UFS triggers no
+        invalidation, so in that case wait for the kernel's cache to expire."""
         def seen():
             names = sorted(os.listdir(reader))
             return {name: (reader / name).read_bytes() for name in names
                     if (reader / name).exists()} == expected and names == sorted(expected)
         if others == "store":
-            wait_until(seen, "what was changed in the store is seen")
+            wait_until(seen, "the UFS change is visible")
         else:
             assert seen()
 
     with reader_and_others(node, others) as (reader, change):
         change.write("a", b"a" * 5000, (1, 1))
         change.write("b", b"b" * 5000, (1, 1))
-        see({"a": b"a" * 5000, "b": b"b" * 5000})
-        change.write("a", b"A" * 5000, (1, 1))  # as long and as old
-        see({"a": b"A" * 5000, "b": b"b" * 5000})
+        assert_visible({"a": b"a" * 5000, "b": b"b" * 5000})
+        change.write("a", b"A" * 5000, (1, 1))  # same length and mtime
+        assert_visible({"a": b"A" * 5000, "b": b"b" * 5000})
         change.overwrite("b", b"B" * 5000, (1, 1))
-        see({"a": b"A" * 5000, "b": b"B" * 5000})
+        assert_visible({"a": b"A" * 5000, "b": b"B" * 5000})
         change.overwrite("b", b"short", (1, 1))
-        see({"a": b"A" * 5000, "b": b"short"})
+        assert_visible({"a": b"A" * 5000, "b": b"short"})
         change.overwrite("b", b"long" * 5000, (1, 1))
-        see({"a": b"A" * 5000, "b": b"long" * 5000})
+        assert_visible({"a": b"A" * 5000, "b": b"long" * 5000})
         change.rename("a", "b")
-        see({"b": b"A" * 5000})
+        assert_visible({"b": b"A" * 5000})
         change.write("c", b"c", (1, 1))
-        see({"b": b"A" * 5000, "c": b"c"})
+        assert_visible({"b": b"A" * 5000, "c": b"c"})
         change.remove("b")
-        see({"c": b"c"})
+        assert_visible({"c": b"c"})
 
 
-def test_who_has_a_file_open_or_mapped_sees_one_content(node):
+def test_open_or_mapped_file_keeps_its_version(node):
     old, new = b"old " * 5000, b"new " * 5000
     with reader_and_others(node, "mount") as (reader, change):
         for replace in (change.write, change.overwrite):
@@ -129,7 +131,7 @@ def test_who_has_a_file_open_or_mapped_sees_one_content(node):
                 assert file.read() == bytes(memory) == old
 
 
-def test_who_has_a_file_open_keeps_it_when_a_directory_above_moves(node):
+def test_open_file_survives_a_rename_of_its_ancestors(node):
     with mounted(node, point="writer") as writer, \
             mounted(node, point="reader", options=["ro"]) as reader:
         (writer.point / "a" / "b").mkdir(parents=True)
@@ -145,7 +147,7 @@ def test_who_has_a_file_open_keeps_it_when_a_directory_above_moves(node):
         assert (reader.point / "d/c/read").read_bytes() == b"x" * 50000
 
 
-def test_a_mount_of_a_directory_shows_the_one_that_takes_its_place(node):
+def test_mount_of_a_directory_follows_its_replacement(node):
     for version in ("d", "next"):
         (node.ufs / version / "below").mkdir(parents=True)
         for name in ("f", "below/f"):
@@ -163,14 +165,14 @@ def test_a_mount_of_a_directory_shows_the_one_that_takes_its_place(node):
 
 
 def fuse_requests(port):
-    """The number of kernel requests that the mount with this web port has served."""
+    """Return the number of kernel requests served by the mount with this web port."""
     count = sum(int(line.split()[-1]) for line in metrics(port).splitlines()
                 if line.startswith("Fuse_TotalCalls_count"))
     assert count > 0
     return count
 
 
-def test_what_is_cached_is_read_without_the_mount_or_the_master(node):
+def test_cached_files_are_read_without_the_mount_or_the_master(node):
     """A read-only mount gets no request, and a writable one sends none to the master. A mount that
     has just started, or has lost contact with the master for a moment, caches metadata only briefly.
     So the files are read repeatedly until it has settled."""
@@ -179,7 +181,7 @@ def test_what_is_cached_is_read_without_the_mount_or_the_master(node):
         (node.ufs / f"d/f{number}").write_bytes(b"%d" % number * 5000)
 
     def read_all(point):
-        """With cat: Python's open() asks whether the file is a terminal, which is a request."""
+        """Use cat, because Python's open() checks for a terminal, which causes a request."""
         paths = [point / f"d/f{number}" for number in range(20)]
         data = subprocess.check_output(["cat", *paths], timeout=DEADLINE_S)
         assert data == b"".join(b"%d" % number * 5000 for number in range(20))
@@ -187,7 +189,7 @@ def test_what_is_cached_is_read_without_the_mount_or_the_master(node):
     def reads_without(point, count_requests):
         read_all(point)
         before = count_requests()
-        time.sleep(1.1)  # longer than the brief cache timeout
+        time.sleep(1.1)  # longer than the short cache timeout
         read_all(point)
         return count_requests() == before
 
@@ -207,8 +209,8 @@ def test_what_is_cached_is_read_without_the_mount_or_the_master(node):
         assert not (writable.point / "d/f1").exists()
 
 
-def test_a_store_that_is_compared_for_who_asks_is_asked_for(node):
-    """The kernel does not remember beyond a mark, nor where a path has an interval."""
+def test_needs_sync_and_sync_interval_bypass_the_kernel_cache(node):
+    """The kernel's cache is bypassed after needsSync, and for a path with a sync interval."""
     (node.ufs / "f").write_bytes(b"old")
     with mounted(node, options=["ro"]) as mount:
         for number, command in enumerate((("fs", "needsSync", "/f"),
@@ -218,11 +220,12 @@ def test_a_store_that_is_compared_for_who_asks_is_asked_for(node):
             (node.ufs / "f").write_bytes(b"%d" % number)
             node.alluxio(*command)
             wait_until(lambda: (mount.point / "f").read_bytes() == b"%d" % number,
-                       "what was changed in the store is seen")
+                       "the UFS change is visible")
 
 
-def test_who_finds_a_change_in_the_store_sees_it(node):
-    """The listing that finds it holds the directory, so the kernel could not be told to forget a name there."""
+def test_ufs_change_found_by_a_listing_is_visible(node):
+    """The listing that finds the change holds the directory lock, so the mount cannot invalidate
+    the kernel's dentries in that directory."""
     (node.ufs / "d").mkdir()
     for name in ("removed", "replaced"):
         (node.ufs / "d" / name).write_bytes(b"old")
@@ -238,7 +241,7 @@ def test_who_finds_a_change_in_the_store_sees_it(node):
 
 
 @pytest.mark.parametrize("options", [["ro"], []])
-def test_a_master_that_was_away_is_asked_again(node, options):
+def test_mount_revalidates_after_losing_contact_with_the_master(node, options):
     with mounted(node, point="writer") as writer, \
             mounted(node, point="reader", options=options) as reader:
         for name in ("kept", "replaced", "removed"):
@@ -251,8 +254,8 @@ def test_a_master_that_was_away_is_asked_again(node, options):
         finally:
             os.kill(reader.daemon.pid, signal.SIGCONT)
         assert sorted(os.listdir(reader.point)) == ["kept", "replaced"]
-        # Until the mount has told it, the kernel goes by what it remembers.
-        wait_until(lambda: not (reader.point / "removed").exists(), "the kernel is told of the removal")
+        # The kernel uses its cached dentry until the mount invalidates it.
+        wait_until(lambda: not (reader.point / "removed").exists(), "the dentry is invalidated")
         with pytest.raises(FileNotFoundError):
             os.open(reader.point / "removed", os.O_RDONLY)
         assert (reader.point / "replaced").read_bytes() == b"new"
@@ -260,8 +263,8 @@ def test_a_master_that_was_away_is_asked_again(node, options):
         assert (reader.point / "kept").read_bytes() == b"old"
 
 
-def test_it_ends_while_the_master_is_away(node):
-    """The kernel is to forget the names beside the one that somebody waits for."""
+def test_mount_exits_while_the_master_hangs(node):
+    """The mount must invalidate dentries in a directory where a lookup waits for the master."""
     (node.ufs / "f").write_bytes(b"f")
     with mounted(node, options=["ro"], properties=["alluxio.fuse.umount.timeout=0",
                                                    "alluxio.user.rpc.retry.max.duration=10min"]) as mount:
@@ -272,7 +275,7 @@ def test_it_ends_while_the_master_is_away(node):
                 with open(f"/proc/{user.pid}/wchan", encoding="ascii") as file:
                     return "request_wait" in file.read()
             try:
-                wait_until(waits, "somebody waits for the master")
+                wait_until(waits, "stat waits for the master")
                 os.kill(mount.daemon.pid, signal.SIGTERM)
                 wait_until(lambda: not mount.daemon.running(), "the mount's process ended")
             finally:
@@ -280,8 +283,9 @@ def test_it_ends_while_the_master_is_away(node):
                 os.kill(node.master.pid, signal.SIGCONT)
 
 
-def test_what_was_changed_in_the_store_is_read_whole(node):
-    """The first read finds out, as nobody asks at open(2). A file of another length is to be read again."""
+def test_file_changed_in_the_ufs_is_read_completely(node):
+    """open(2) does not reach the mount, so the first read detects the change. If the length
+    changed, that read fails and must be retried."""
     with mounted(node, options=["ro"]) as mount:
         for number, (old, new) in enumerate(((10, 50000), (50000, 10), (50000, 50000))):
             path = mount.point / f"f{number}"
@@ -297,8 +301,9 @@ def test_what_was_changed_in_the_store_is_read_whole(node):
                 assert os.fstat(file.fileno()).st_size == new
 
 
-def test_a_listing_has_what_was_loaded_from_the_store(node):
-    """The master tells nobody of a name that it finds there: so a listing is not remembered."""
+def test_listing_includes_names_loaded_from_the_ufs(node):
+    """The master sends no invalidation for a name loaded from the UFS, so listings are not
+    cached."""
     (node.ufs / "d").mkdir()
     (node.ufs / "d/old").write_bytes(b"old")
     with mounted(node, options=["ro"]) as mount:
@@ -309,8 +314,8 @@ def test_a_listing_has_what_was_loaded_from_the_store(node):
 
 
 @pytest.mark.parametrize("short_circuit", ["true", "false"])
-def test_nobody_reads_a_mix_or_what_was_before(node, short_circuit):
-    """Three readers go round while every file changes its content and its length."""
+def test_readers_never_see_mixed_or_stale_data(node, short_circuit):
+    """Three readers loop over the files while their contents and lengths change."""
     names = ["a", "b", "c"]
     newest = dict.fromkeys(names, 0)
     wrong, done = [], threading.Event()
@@ -322,7 +327,7 @@ def test_nobody_reads_a_mix_or_what_was_before(node, short_circuit):
                 try:
                     data = (reader.point / name).read_bytes()
                 except OSError as error:
-                    if error.errno != errno.ESTALE:  # it was replaced by a shorter one meanwhile
+                    if error.errno != errno.ESTALE:  # ESTALE: a shorter file has replaced it
                         wrong.append(error)
                     continue
                 if data != data[:8] * (len(data) // 8) or int(data[:8]) < before:
@@ -351,9 +356,9 @@ def test_nobody_reads_a_mix_or_what_was_before(node, short_circuit):
     assert not wrong
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root may say how far the kernel reads ahead")
-def test_the_kernel_reads_far_ahead(node):
-    for _ in range(5):  # it must not depend on who is faster
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can set the kernel's readahead")
+def test_kernel_readahead_is_raised(node):
+    for _ in range(5):  # repeat to expose a race
         with mounted(node, options=["ro"]) as mount:
             device = os.stat(mount.point).st_dev
             name = f"/sys/class/bdi/{os.major(device)}:{os.minor(device)}/read_ahead_kb"

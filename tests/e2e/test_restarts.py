@@ -1,5 +1,5 @@
-"""Masters and workers are restarted one after the other, as for an update, while clients go on: none
-of their operations fails. RESTART_ROUNDS (default 1) is how often."""
+"""Rolling restart of masters and workers, as for an upgrade: no client operation may fail.
+RESTART_ROUNDS (default 1) sets the number of rounds."""
 
 import os
 import time
@@ -27,12 +27,12 @@ def restart_all(cluster):
 @pytest.mark.sanitized
 @needs_fuse
 @pytest.mark.parametrize("write_type", ["CACHE_THROUGH", "ASYNC_THROUGH", "MUST_CACHE"])
-def test_restarting_all_in_turn_fails_nothing(make_node, write_type):
-    """One mount is on the host of a worker and writes into its cache, the other is far from both."""
+def test_rolling_restart_fails_no_operation(make_node, write_type):
+    """One mount shares a host with a worker and writes into its cache. The other is remote."""
     cluster = Cluster(make_node, properties={"alluxio.user.file.writetype.default": write_type,
                                              "alluxio.worker.ramdisk.size": "1GB"}).start()
-    with mounted(cluster.workers[0]) as near, mounted(cluster.node) as far:
-        with loaded(near, 2) as loads, loaded(far, 2, 2) as others, Writers(cluster, 2) as writers:
+    with mounted(cluster.workers[0]) as local, mounted(cluster.node) as remote:
+        with loaded(local, 2) as loads, loaded(remote, 2, 2) as others, Writers(cluster, 2) as writers:
             for _ in range(ROUNDS):
                 restart_all(cluster)
             time.sleep(1)

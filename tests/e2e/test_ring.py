@@ -1,5 +1,6 @@
-"""Requests over io_uring: the mount as always, on a kernel that offers them (Linux 6.14 and later).
-The kernel's parameter is on while these tests run, and as it was afterwards."""
+"""FUSE over io_uring (Linux 6.14 and later): the mount must behave as usual.
+
+The kernel parameter is enabled while these tests run and restored afterwards."""
 
 import hashlib
 import os
@@ -14,8 +15,8 @@ import pytest
 import mounts
 from conftest import DEADLINE_S, stop_process, wait_until
 from mounts import is_mounted, mounted, needs_fuse
-from test_read_only import test_what_was_changed_in_the_store_is_read_whole as read_what_was_changed
-from test_trouble import test_close_tells_what_a_mapping_could_not_write as lose_what_was_mapped
+from test_read_only import test_file_changed_in_the_ufs_is_read_completely as check_ufs_change
+from test_trouble import test_close_reports_a_failed_mmap_writeback as check_failed_writeback
 
 SLOW = 5 if os.environ.get("ALLUXD_SLOW") else 1
 PARAMETER = "/sys/module/fuse/parameters/enable_uring"
@@ -40,13 +41,13 @@ def _offered():
     write(before)
 
 
-def threads(mount):
-    """Those of its ring, by processor."""
+def ring_threads(mount):
+    """Return the CPU affinity of each of the mount's ring threads."""
     tasks = f"/proc/{mount.daemon.pid}/task"
     found = []
     for task in os.listdir(tasks):
         with suppress(FileNotFoundError, ProcessLookupError), \
-                open(f"{tasks}/{task}/comm", encoding="ascii") as file:  # it may have ended
+                open(f"{tasks}/{task}/comm", encoding="ascii") as file:  # it may have exited
             if file.read().strip() == "fuse-ring":
                 found.append(tuple(sorted(os.sched_getaffinity(int(task)))))
     return found
@@ -54,7 +55,7 @@ def threads(mount):
 
 @pytest.mark.parametrize("options", [(), ("no_passthrough",)])
 def test_many_programs_at_once(make_node, options):
-    """Small and large reads and writes, names and attributes, from more threads than processors."""
+    """Mix small and large I/O with metadata operations, from more threads than CPUs."""
     node = make_node({"alluxio.user.file.writetype.default": "MUST_CACHE"}).start()
     errors = []
 
@@ -77,7 +78,7 @@ def test_many_programs_at_once(make_node, options):
             errors.append(error)
 
     with mounted(node, options=options) as mount:
-        wait_until(lambda: len(threads(mount)) >= os.cpu_count(), "each processor has its thread")
+        wait_until(lambda: len(ring_threads(mount)) >= os.cpu_count(), "each processor has its thread")
         workers = [threading.Thread(target=work, args=(mount.point / f"d{n}", n)) for n in range(12)]
         for worker in workers:
             worker.start()
@@ -87,20 +88,20 @@ def test_many_programs_at_once(make_node, options):
         assert not errors
 
 
-def test_a_read_that_finds_another_content_is_answered(make_node):
-    """The kernel holds the pages that the answer is for until it leaves, and that is last."""
-    read_what_was_changed(make_node().start())
+def test_read_that_finds_a_new_version_gets_a_reply(make_node):
+    """The kernel keeps the pages of the read locked until the reply is sent, which happens last."""
+    check_ufs_change(make_node().start())
 
 
-def test_a_mapping_that_cannot_be_written(make_node):
-    """The kernel drops the pages after the answer for them, which leaves last."""
-    lose_what_was_mapped(lambda **_: make_node(
+def test_close_reports_a_failed_mmap_writeback_over_the_ring(make_node):
+    """The kernel drops the pages only after the reply to their write, which is sent last."""
+    check_failed_writeback(lambda **_: make_node(
         {"alluxio.user.file.writetype.default": "MUST_CACHE",
          "alluxio.user.rpc.retry.max.duration": "20s"}).start())  # close(2) waits for the worker
 
 
-def test_who_waits_holds_up_nobody_and_can_be_interrupted(make_node):
-    """Twenty readers wait for a worker that stands still; the mount goes on, and a signal ends them."""
+def test_blocked_readers_block_no_others_and_are_interruptible(make_node):
+    """Twenty readers wait for a hung worker. The mount stays responsive, and a signal ends them."""
     node = make_node({"alluxio.user.short.circuit.enabled": "false",
                       "alluxio.user.rpc.retry.max.duration": "60s"}).start()
     (node.ufs / "f").write_bytes(os.urandom(3_000_000))
@@ -115,10 +116,11 @@ def test_who_waits_holds_up_nobody_and_can_be_interrupted(make_node):
             assert all(reader.poll() is None for reader in readers)
             for processor in sorted(os.sched_getaffinity(0)):
                 subprocess.run(["taskset", "-c", str(processor), "stat", "-f", str(mount.point)],
-                               stdout=subprocess.DEVNULL, timeout=40, check=True)  # readers wait longer
+                               # readers wait longer
+                               stdout=subprocess.DEVNULL, timeout=40, check=True)
             for reader in readers:
                 reader.send_signal(signal.SIGTERM)
-            for late in range(30):  # the signal meets their requests on the way
+            for late in range(30):  # the signal races with the request
                 readers.append(subprocess.Popen(["cat", str(mount.point / "f")], stdout=subprocess.DEVNULL,
                                                 stderr=subprocess.DEVNULL))
                 time.sleep(late / 10_000)
@@ -133,7 +135,7 @@ def test_who_waits_holds_up_nobody_and_can_be_interrupted(make_node):
 
 
 @pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL])
-def test_it_ends_while_it_is_used(make_node, how):
+def test_mount_exits_while_in_use(make_node, how):
     node = make_node().start()
     (node.ufs / "f").write_bytes(b"f" * 100_000)
     with mounted(node) as mount:

@@ -1,4 +1,4 @@
-"""Buckets of a real S3 server (Ceph's) below a node."""
+"""S3 as a UFS, against a real server (Ceph's RADOS Gateway)."""
 
 import contextlib
 import os
@@ -33,14 +33,14 @@ def bucket(ceph):
 
 @pytest.fixture
 def node(make_node, ceph, bucket):
-    """With the bucket on /s3."""
+    """A node with the bucket mounted on /s3."""
     node = make_node().start()
     node.alluxio("fs", "mount", *[word for option in options(ceph) for word in ("--option", option)],
                  "/s3", f"s3://{bucket}/")
     return node
 
 
-def test_s3_does_what_every_store_does(ceph, bucket):
+def test_s3_passes_the_ufs_suite(ceph, bucket):
     subprocess.run([binaries().parent / "tests/ufs_test_ufs_suite", "--few", f"s3a://{bucket}/prefix",
                     "alluxio.underfs.listing.length=40", *options(ceph)], check=True)
 
@@ -55,9 +55,9 @@ def test_a_bucket_is_changed_from_both_sides(ceph, bucket, node):
         (s3 / "new/small").write_text("small")
         (s3 / "new").rename(s3 / "moved")
         wait_until(lambda: keys(ceph, bucket) == ["moved/", "moved/small", "moved/sub/", "moved/sub/large"],
-                   "all is in the bucket, where it belongs")
+                   "the bucket has the renamed tree")
         assert ceph.s3("GET", f"{bucket}/moved/sub/large") == large
-        # Others replace one object by another of the same length, add and remove some.
+        # Another S3 client overwrites an object with the same length, adds some and deletes one.
         ceph.s3("PUT", f"{bucket}/moved/small", b"SMALL")
         ceph.s3("PUT", f"{bucket}/other/x", b"other")
         ceph.s3("DELETE", f"{bucket}/moved/sub/large")
@@ -75,30 +75,30 @@ def test_a_bucket_is_changed_from_both_sides(ceph, bucket, node):
         assert keys(ceph, bucket) == ["moved/", "other/"]
 
 
-def test_a_tree_is_what_its_directories_are(ceph, bucket, make_node):
-    """The master lists a tree in another way than a directory."""
+def test_recursive_listing_matches_per_directory_listings(ceph, bucket, make_node):
+    """The master uses different code for recursive and single-directory listings."""
     node = make_node().start()
-    few = ["--option", "alluxio.underfs.listing.length=7"]  # so there are many pages
-    few += [word for option in options(ceph) for word in ("--option", option)]
+    mount_options = ["--option", "alluxio.underfs.listing.length=7"]  # forces many pages
+    mount_options += [word for option in options(ceph) for word in ("--option", option)]
 
-    def shown(path, *flags):
-        """Each name below `path`, with its size and its kind."""
+    def list_entries(path, *flags):
+        """Return the size, kind and name of each entry below `path`."""
         lines = node.alluxio("fs", "ls", *flags, path).stdout.splitlines()
         return [(fields[3], fields[-2], fields[-1].split("/", 2)[2]) for fields in map(str.split, lines)]
 
     def list_one_by_one(path=""):
-        for _, kind, name in shown(f"/s3/{path}"):
+        for _, kind, name in list_entries(f"/s3/{path}"):
             if kind == "DIR":
                 list_one_by_one(name)
 
-    def mount_anew():
+    def remount():
         node.alluxio("fs", "unmount", "/s3", check=False)
-        node.alluxio("fs", "mount", *few, "/s3", f"s3://{bucket}/")
+        node.alluxio("fs", "mount", *mount_options, "/s3", f"s3://{bucket}/")
 
     def names_in(tree):
-        mount_anew()
+        remount()
         list_one_by_one()
-        assert tree == shown("/s3", "-R")
+        assert tree == list_entries("/s3", "-R")
         return {name for _, _, name in tree}
 
     for name in ["a/b/c/d/e", "a/b.c/x", "a/b-c/x", "a/b/c.txt", "file", "file/hidden", "slashes//x", "slashes/y",
@@ -107,17 +107,17 @@ def test_a_tree_is_what_its_directories_are(ceph, bucket, make_node):
         ceph.s3("PUT", f"{bucket}/{name}", b"x")
     for name in ["marker/", "a/marker/", "a/b/", "a/file", "both", "both/x/y"]:
         ceph.s3("PUT", f"{bucket}/{name}")
-    mount_anew()
-    assert {"a/marker", "both/x/y", "many/19/1", "large/1/2/3", "slashes/y"} < names_in(shown("/s3", "-R"))
+    remount()
+    assert {"a/marker", "both/x/y", "many/19/1", "large/1/2/3", "slashes/y"} < names_in(list_entries("/s3", "-R"))
     for name in ["a/b/c/d/e", "a/b/", "many/07/1", "large/1/2/3", "large/00", "marker/"]:
         ceph.s3("DELETE", f"{bucket}/{name}")
     for name in ["many/07", "many/08/new/x", "large/1", "z/1"]:
         ceph.s3("PUT", f"{bucket}/{name}", b"new")
-    names = names_in(shown("/s3", "-R", "-f"))
+    names = names_in(list_entries("/s3", "-R", "-f"))
     assert "many/08/new/x" in names and "marker" not in names and "a/b/c/d" not in names
 
 
-def test_every_write_type_keeps_its_promise(ceph, bucket, node, tmp_path):
+def test_each_write_type_persists_as_specified(ceph, bucket, node, tmp_path):
     source = tmp_path / "source"
     source.write_bytes(random_bytes(random.Random(2), 9_000_000))
     for write_type in WRITE_TYPES:
@@ -130,7 +130,7 @@ def test_every_write_type_keeps_its_promise(ceph, bucket, node, tmp_path):
         assert (tmp_path / write_type).read_bytes() == source.read_bytes()
 
 
-def test_uploads_of_other_programs_end_only_where_that_is_wanted(ceph, bucket, make_node):
+def test_foreign_uploads_are_aborted_only_if_cleanup_is_enabled(ceph, bucket, make_node):
     node = make_node({"alluxio.underfs.cleanup.interval": "100ms",
                       "alluxio.underfs.s3.intermediate.upload.clean.age": "0s"})
     node.format_master()
@@ -142,17 +142,17 @@ def test_uploads_of_other_programs_end_only_where_that_is_wanted(ceph, bucket, m
     def uploads():
         return re.findall("<Key>([^<]*)", ceph.s3("GET", f"{bucket}?uploads=").decode())
 
-    time.sleep(2)  # times in S3 are whole seconds: from now on the upload is old
+    time.sleep(2)  # S3 timestamps are whole seconds: let the upload become old enough
     node.alluxio("fs", "ls", "/s3")
     assert uploads() == ["other"]
     node.properties["alluxio.underfs.cleanup.enabled"] = "true"
     node.write_conf()
     node.master.stop()
     node.start_master()
-    wait_until(lambda: not uploads(), "the upload is given up")
+    wait_until(lambda: not uploads(), "the upload is aborted")
 
 
-def test_a_directory_is_at_one_place_whoever_fails_on_the_way(ceph, bucket, make_node, tmp_path):
+def test_interrupted_directory_rename_leaves_one_complete_copy(ceph, bucket, make_node, tmp_path):
     node = make_node().start()
     node.alluxio("fs", "mount", "--option", "alluxio.underfs.s3.socket.timeout=1s",
                  "--option", "alluxio.underfs.s3.request.timeout=2s",
@@ -166,23 +166,24 @@ def test_a_directory_is_at_one_place_whoever_fails_on_the_way(ceph, bucket, make
         return sum(key.startswith(prefix) and key != prefix for key in keys(ceph, bucket))
 
     def rename(old, new, begun, fail):
-        """Once @begun, until it has ended; nobody asks for it again."""
+        """Start a rename, and inject `fail` from when `begun` holds until the command exits. The
+        client does not retry the rename."""
         node.alluxio("fs", "-Dalluxio.user.file.writetype.default=THROUGH", "copyFromLocal", str(tmp_path),
                      f"/s3/{old}")
         with futures.ThreadPoolExecutor(1) as thread:
             renaming = thread.submit(node.alluxio, "fs", f"-D{RETRY}=1s", "mv", f"/s3/{old}", f"/s3/{new}",
                                       check=False)
-            wait_until(lambda: begun() or renaming.done(), "it has begun", pause_s=0.001)
+            wait_until(lambda: begun() or renaming.done(), "the rename has started", pause_s=0.001)
             with fail():
                 renaming.result()
 
     def settled(old, new):
-        """Whatever it has become, store and namespace say the same, and nothing is at both or at none."""
-        wait_until(lambda: sorted([count(f"{old}/"), count(f"{new}/")]) == [0, 60], "all is at one place")
+        """Check that all files are under exactly one name, and that UFS and namespace agree."""
+        wait_until(lambda: sorted([count(f"{old}/"), count(f"{new}/")]) == [0, 60], "all files are under one name")
         there, gone = (old, new) if count(f"{old}/") else (new, old)
-        shown = node.alluxio("fs", "ls", "-R", "-f", "/s3/").stdout
-        assert [name for name in names if f"/s3/{there}/{name}" not in shown] == []
-        assert f"/s3/{gone}" not in shown
+        list_entries = node.alluxio("fs", "ls", "-R", "-f", "/s3/").stdout
+        assert [name for name in names if f"/s3/{there}/{name}" not in list_entries] == []
+        assert f"/s3/{gone}" not in list_entries
 
     @contextlib.contextmanager
     def master_killed():
@@ -198,7 +199,7 @@ def test_a_directory_is_at_one_place_whoever_fails_on_the_way(ceph, bucket, make
     settled("e", "f")
 
 
-def test_a_wrong_key_or_bucket_is_told_and_no_secret_is(ceph, node):
+def test_wrong_key_or_bucket_is_reported_without_leaking_the_secret(ceph, node):
     endpoint, key_id, secret = options(ceph)
     other = f"s3://{ceph.bucket()}"
 
@@ -212,13 +213,13 @@ def test_a_wrong_key_or_bucket_is_told_and_no_secret_is(ceph, node):
                                                                  "s3a.secretKey=wrong")
     assert "does not know the access key" in refused(other, endpoint, "s3a.accessKeyId=x", secret)
     assert "there is no such bucket" in refused("s3://absent-bucket", endpoint, key_id, secret)
-    told = node.alluxio("fs", "mount").stdout + node.alluxio("getConf").stdout
+    output = node.alluxio("fs", "mount").stdout + node.alluxio("getConf").stdout
     for log in node.directory.rglob("*.log"):
-        told += log.read_text(errors="replace")
-    assert secret.partition("=")[2] not in told
+        output += log.read_text(errors="replace")
+    assert secret.partition("=")[2] not in output
 
 
-def test_a_prefix_with_nothing_is_told_of_and_one_place_is_mounted_once(ceph, node, bucket):
+def test_mount_warns_of_an_empty_prefix_and_rejects_overlaps(ceph, node, bucket):
     given = [word for option in options(ceph) for word in ("--option", option)]
     other = ceph.bucket()
     ceph.s3("PUT", f"{other}/object", b"x")
@@ -228,10 +229,10 @@ def test_a_prefix_with_nothing_is_told_of_and_one_place_is_mounted_once(ceph, no
         done = node.alluxio("fs", "mount", *given, path, uri, check=False)
         return done.returncode == 0, done.stdout + done.stderr
 
-    for path, uri, mounts, said in [("/typo", f"s3://{other}/typo", True, "is it spelled right?"),
+    for path, uri, mounts, message in [("/typo", f"s3://{other}/typo", True, "is it spelled right?"),
                                     ("/object", f"s3://{other}/object", False, "it is an object"),
                                     ("/again", f"s3a://{bucket}/d", False, "above, below or equal")]:
         done, text = mount(path, uri)
-        assert done == mounts and said in text, text
+        assert done == mounts and message in text, text
     done, text = mount("/made", f"s3://{other}/made")
     assert done and "spelled" not in text, text

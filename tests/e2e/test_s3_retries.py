@@ -1,4 +1,4 @@
-"""What programs see when a bucket fails requests: a real gateway behind the fault proxy."""
+"""What applications see when S3 requests fail. Uses a real gateway behind the fault proxy."""
 
 import errno
 import random
@@ -39,7 +39,7 @@ def options(ceph, proxy, *more):
 
 @pytest.fixture
 def node(make_node, ceph, proxy, bucket):
-    """With the bucket on /s3. A failed persist is not retried within the test's time."""
+    """A node with the bucket mounted on /s3. A failed persist is not retried during the test."""
     node = make_node({"alluxio.master.persistence.initial.interval": "1h"}).start()
     node.alluxio("fs", "mount", *options(ceph, proxy), "/s3", f"s3://{bucket}/")
     return node
@@ -102,7 +102,7 @@ def test_an_archived_object_says_that_it_must_be_restored(ceph, bucket, proxy, n
     rule = proxy.add(f"^GET /{bucket}/f$", status=403, code="InvalidObjectState")
     with mounted(node, properties=properties) as mount:
         assert errno_of((mount.point / "s3/f").read_bytes) == errno.ENODATA
-        assert rule.matched <= 8  # the kernel reads twice, each time by lease and by gRPC
+        assert rule.matched <= 8  # the kernel reads twice, each time by cache handle and by gRPC
         for log in (mount.daemon.text(), node.worker.text()):
             assert "must be restored" in log and "keys" not in log
         proxy.clear()

@@ -1,5 +1,5 @@
-"""alluxio-start.sh and alluxio-stop.sh: daemons that come up, that do not, and that are gone; on this
-host and, by alluxio-masters.sh and alluxio-workers.sh, on others."""
+"""alluxio-start.sh and alluxio-stop.sh with daemons that start, fail to start or have died:
+locally, and on other hosts through alluxio-masters.sh and alluxio-workers.sh."""
 
 import contextlib
 import os
@@ -37,21 +37,21 @@ def test_all_starts_and_stops(node):
     out = node.run("alluxio-start.sh", "-N", "all").stdout
     assert out == (f"The master is running already (pid {first}).\n"
                    f"The worker is running already (pid {pid(node, 'worker')}).\n")
-    out = node.run("alluxio-start.sh", "local").stdout  # anew, as Alluxio does
+    out = node.run("alluxio-start.sh", "local").stdout  # restarts them, as Alluxio does
     assert f"Stopped master (pid {first})." in out and pid(node, "master") != first
     assert re.fullmatch(r"Stopped worker .*\nStopped master .*\n", node.run("alluxio-stop.sh", "all").stdout)
     assert node.run("alluxio-stop.sh", "local").stdout == "No worker is running here.\nNo master is running here.\n"
 
 
-def test_one_by_one(node):
+def test_daemons_start_and_stop_individually(node):
     for name in ("master", "worker"):
         assert f"Starting {name} @" in node.run("alluxio-start.sh", name).stdout
     for name in ("workers", "masters"):
         assert f"Stopped {name[:-1]} (pid" in node.run("alluxio-stop.sh", name).stdout
 
 
-def test_formats_this_host_alone(node):
-    """Whatever other masters there are: they may have what this one has lost."""
+def test_format_affects_only_this_host(node):
+    """Other masters must not be formatted: they may have the data that this one lost."""
     (node.directory / "conf" / "masters").write_text("127.0.0.1\nanother.invalid\n")
     out = node.run("alluxio-start.sh", "-f", "master").stdout
     assert "another.invalid" not in out
@@ -60,15 +60,15 @@ def test_formats_this_host_alone(node):
 
 def test_stale_pid_files(node):
     node.run("alluxio-start.sh", "master")
-    pid_file(node, "worker").write_text(f"{pid(node, 'master')}\n")  # the number has another process now
+    pid_file(node, "worker").write_text(f"{pid(node, 'master')}\n")  # simulates PID reuse
     assert node.run("alluxio-stop.sh", "worker").stdout == "No worker is running here.\n"
     assert node.alluxio("fs", "leader").stdout == "127.0.0.1\n"
     pid_file(node, "worker").write_text("4194304\n")
     assert "Starting worker" in node.run("alluxio-start.sh", "worker").stdout
 
 
-def test_a_zombie_does_not_run(node):
-    """PID 1 of a container may collect nobody."""
+def test_zombie_does_not_count_as_running(node):
+    """PID 1 of a container might never reap its children."""
     ended = subprocess.Popen([str(binaries() / "alluxio-worker"), "--help"], stdout=subprocess.DEVNULL)
 
     def is_zombie():
@@ -81,7 +81,7 @@ def test_a_zombie_does_not_run(node):
     ended.wait()
 
 
-def test_a_daemon_that_does_not_come_up(make_node):
+def test_failed_start_is_reported(make_node):
     node = make_node()
     done = node.run("alluxio-start.sh", "all", check=False)  # not formatted
     assert done.returncode == 1
@@ -92,20 +92,21 @@ def test_a_daemon_that_does_not_come_up(make_node):
     node.run("alluxio-stop.sh", "master")
 
 
-def test_what_a_daemon_said_outlives_its_next_start(node):
+def test_daemon_output_survives_a_restart(node):
     for name in ("master", "worker"):
         out = node.work / "logs" / f"{name}.out"
         out.parent.mkdir(exist_ok=True)
         out.write_text("event=serving\nits last word\n")
         node.run("alluxio-start.sh", name)
         before, after = out.read_text().split("its last word\n")
-        assert before == "event=serving\n" and "event=serving" in after  # it was waited for
+        # the script waited for the new line
+        assert before == "event=serving\n" and "event=serving" in after
     node.run("alluxio-stop.sh", "all")
     done = node.run("alluxio-start.sh", "-Dalluxio.master.journal.type=UFS", "master", check=False)
     assert "the master ended: alluxio-master: alluxio.master.journal.type=UFS" in done.stderr
 
 
-def test_a_large_log_is_put_aside(node):
+def test_large_log_is_rotated(node):
     out = node.work / "logs" / "master.out"
     out.parent.mkdir(exist_ok=True)
     out.write_text("its last word\n")
@@ -127,7 +128,7 @@ exec env -u ALLUXIO_CONF_DIR sh -c "$(sed "s|ALLUXIO_CONF_DIR='[^']*'|ALLUXIO_CO
 
 @pytest.fixture
 def hosts(make_node, monkeypatch):
-    """Two nodes, h1 and h2 to ssh, both known to the first one."""
+    """Two nodes that ssh reaches as h1 and h2. The first node's host files list both."""
     nodes = [make_node(), make_node()]
     folder = nodes[0].directory / "hosts"
     folder.mkdir()
@@ -161,7 +162,8 @@ def test_hosts_that_fail_are_named(hosts):
     (first.conf / "masters").write_text("h1\nh2\ngone\n")
     (first.conf / "workers").write_text("h1\n")
     done = first.run("alluxio-start.sh", "-f", "all", check=False)
-    assert done.returncode != 0 and "Starting" not in done.stdout  # gone may still have the old journal
+    # host "gone" may still have the old journal
+    assert done.returncode != 0 and "Starting" not in done.stdout
     first.alluxio("format")
     done = first.run("alluxio-start.sh", "all", check=False)
     assert done.returncode != 0
@@ -170,7 +172,7 @@ def test_hosts_that_fail_are_named(hosts):
                      done.stderr)
     assert "alluxio-masters.sh: failed on h2 gone\n" in done.stderr
     assert first.alluxio("fs", "leader").stdout == "127.0.0.1\n"
-    assert pid_file(first, "worker").exists()  # a cluster serves without some of its masters
+    assert pid_file(first, "worker").exists()  # workers start even if some masters fail
     done = first.run("alluxio-stop.sh", "all", check=False)
     assert done.returncode != 0 and "[h1] Stopped master" in done.stdout
 
@@ -194,13 +196,14 @@ def test_ctrl_c_ends_the_command_on_all_hosts(hosts):
         try:
             wait_until(lambda: begun.exists() and begun.read_text() == "\n\n", "it runs on both")
             os.killpg(process.pid, signal.SIGINT)
-            process.communicate(timeout=DEADLINE_S)  # until nobody holds its output any more
+            # returns once every process has closed the pipe
+            process.communicate(timeout=DEADLINE_S)
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
 
 
-def test_the_hosts_stand_beside_the_site_file(hosts):
+def test_host_files_are_found_next_to_the_site_file(hosts):
     other = hosts[0].directory / "other"
     other.mkdir()
     (other / "workers").write_text("gone\n")
@@ -210,13 +213,13 @@ def test_the_hosts_stand_beside_the_site_file(hosts):
     assert sorted(done.stdout.splitlines()) == [f"[h1] {places}", f"[h2] {places}"]
 
 
-def test_a_file_without_hosts(hosts):
+def test_empty_host_file_is_an_error(hosts):
     (hosts[0].conf / "workers").write_text("# none\n")
     done = hosts[0].run("alluxio-stop.sh", "workers", check=False)
     assert done.returncode == 1 and done.stderr == f"alluxio-workers.sh: {hosts[0].conf}/workers names no host\n"
 
 
-def test_what_tells_of_a_cluster_is_packed(hosts):
+def test_collect_info_archives_the_logs_of_all_hosts(hosts):
     for i, node in enumerate(hosts):
         (node.work / "logs").mkdir(parents=True)
         (node.work / "logs" / "master.out").write_text(f"said by h{i + 1}\n")
@@ -235,8 +238,8 @@ def test_what_tells_of_a_cluster_is_packed(hosts):
 
 @pytest.mark.parametrize("script", ["alluxio-start.sh", "alluxio-stop.sh", "alluxio-masters.sh", "alluxio-workers.sh",
                                     "alluxio-collect-info.sh", "alluxio-copy-dir.sh"])
-def test_help_is_whole(node, script):
-    """Up to the last line of the comment that it is taken from."""
+def test_help_is_complete(node, script):
+    """The help includes the last line of the header comment that it is taken from."""
     comment = (binaries() / script).read_text().split("\nset ")[0].splitlines()[1:]
     assert node.run(script, "-h").stdout.splitlines() == [line[2:] for line in comment]
 
@@ -250,12 +253,13 @@ def test_wrong_arguments(node, script):
 
 
 def test_an_installed_tree_runs(make_node, tmp_path):
-    """`cmake --install` into a DESTDIR: the programs run from there."""
+    """Run `cmake --install` into a DESTDIR, and run the programs from there."""
     build = binaries().parent
     subprocess.run(["cmake", "--install", str(build)], env={"DESTDIR": str(tmp_path), "PATH": "/usr/bin:/bin"},
                    check=True, capture_output=True)
     installed = next(tmp_path.rglob("alluxio-start.sh")).parent
-    node = make_node({"alluxio.user.rpc.retry.max.duration": "30s"})  # else 5 s: a slow master is given up
+    # the default of 5 s is too short for a slow master
+    node = make_node({"alluxio.user.rpc.retry.max.duration": "30s"})
 
     def run(program, *arguments):
         done = subprocess.run([str(installed / program), "-C", str(node.conf), *arguments],
@@ -273,12 +277,12 @@ def test_an_installed_tree_runs(make_node, tmp_path):
 
 
 def test_ceph_is_stopped_although_a_daemon_exits_by_itself(tmp_path):
-    """ceph-fuse does, once it is unmounted. Here it happens right after the script has found it."""
+    """ceph-fuse exits when it is unmounted. Simulate that right after the script has found it."""
     home = tmp_path / "ceph"
     (home / "run").mkdir(parents=True)
     (home / "lock").touch()
     (home / "run/fuse.pid").write_text("fake")
-    grep = tmp_path / "grep"  # finds the daemon once; "fake" is no process that could be killed
+    grep = tmp_path / "grep"  # finds the daemon once; "fake" is not a PID, so kill fails
     grep.write_text('#!/bin/sh\nrm "$0"\n')
     grep.chmod(0o755)
     subprocess.run([ROOT / "scripts/ceph.sh", "stop", home], check=True, timeout=DEADLINE_S,

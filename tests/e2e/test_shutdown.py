@@ -1,4 +1,4 @@
-"""Files that only a memory tier has: when the worker stops, and when the tier comes back empty."""
+"""Files that exist only in a memory tier, when the worker stops or the tier comes back empty."""
 
 import errno
 import http.server
@@ -48,7 +48,7 @@ def state(node, path):
     return re.search(r"\w*PERSISTED|LOST", node.alluxio("fs", "ls", path).stdout).group()
 
 
-def left(node):
+def unpersisted_files(node):
     return dict(re.findall(r'event=file_not_persisted path=(\S+) .* reason="(.*)"',
                            node.worker.text()))
 
@@ -78,7 +78,7 @@ def test_a_worker_persists_its_files_before_it_stops(start, tmp_path):
             pass
     assert {file.name: file.read_text() for file in node.ufs.iterdir()} == {
         "delayed": "/delayed", "backoff": "/backoff"}
-    assert left(node) == {"/cached": "written to the cache only"}
+    assert unpersisted_files(node) == {"/cached": "written to the cache only"}
 
 
 def test_a_worker_stops_and_names_its_files_when_the_ufs_fails(start):
@@ -86,7 +86,7 @@ def test_a_worker_stops_and_names_its_files_when_the_ufs_fails(start):
     write(node, "/f", DELAYED)
     node.ufs.rename(node.directory / "away")
     assert node.worker.stop() == 0
-    assert "is not there" in left(node)["/f"]
+    assert "is not there" in unpersisted_files(node)["/f"]
     assert "event=stopping_with_unpersisted_files count=1" in node.worker.text()
     assert re.search(r"Persisting keeps failing for 1 file.*\n +/f: ", doctor(node))
 
@@ -114,7 +114,7 @@ def test_a_worker_reports_synced_changes_to_a_file_that_is_still_open(start):
 
 
 class HangingBucket(http.server.BaseHTTPRequestHandler):
-    """An empty bucket that never answers an upload."""
+    """An empty bucket that never replies to an upload."""
 
     def reply(self, status, body=b""):
         self.send_response(status)
@@ -132,7 +132,7 @@ class HangingBucket(http.server.BaseHTTPRequestHandler):
         self.reply(404)
 
     def do_PUT(self):
-        if "uploadId=0" in self.path:  # the check of the right to write
+        if "uploadId=0" in self.path:  # the write permission probe
             self.reply(404)
         else:
             self.rfile.read()  # until the client closes the connection
@@ -151,7 +151,7 @@ def test_a_worker_stops_when_persisting_makes_no_progress(start):
         write(node, "/s3/f", DELAYED)
         assert node.worker.stop() == 0
         assert "event=persisting_stalled" in node.worker.text()
-        assert left(node) == {"/s3/f": "persisting has not finished"}
+        assert unpersisted_files(node) == {"/s3/f": "persisting has not finished"}
         server.shutdown()
 
 
@@ -186,9 +186,9 @@ def test_files_of_a_tier_that_comes_back_empty_are_lost(start, tier, master_rest
     assert {"/delayed", "/cached", "/private/secret"} <= set(doctor(node).split())
     problem = json.loads(node.alluxio("fsadmin", "doctor", "storage", "--json").stdout)
     assert problem["lost"] == len(problem["files"]) == 3
-    for said in (doctor(node, "-Dalluxio.security.login.username=alice"),
+    for output in (doctor(node, "-Dalluxio.security.login.username=alice"),
                  json.dumps(web_json(node.web_port, "master/webui_overview"))):
-        assert "3 files are LOST" in said and "/delayed" in said and "secret" not in said
+        assert "3 files are LOST" in output and "/delayed" in output and "secret" not in output
 
 
 def test_lost_files_return_to_their_state_with_the_tier(start, tier):

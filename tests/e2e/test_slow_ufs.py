@@ -14,12 +14,12 @@ from real_ceph import needs_ceph
 
 pytestmark = [*needs_ceph, needs_fuse]
 
-TIMEOUT_S = 8  # of RPCs and S3 requests; a quarter of it is for a liveness probe
+TIMEOUT_S = 8  # for RPCs and S3 requests; a liveness probe gets a quarter of it
 TYPE = "alluxio.user.file.writetype.default"
 CLOSE_TIMEOUT = "alluxio.user.streaming.writer.close.timeout"
-REMOTE = "alluxio.user.short.circuit.enabled=false"  # as where no worker runs
+REMOTE = "alluxio.user.short.circuit.enabled=false"  # as on a host without a worker
 THROUGH = ["CACHE_THROUGH", "THROUGH"]
-OLD, NEW = b"old" * 200, b"new" * 200  # of one length: cached blocks of NEW would pass for OLD
+OLD, NEW = b"old" * 200, b"new" * 200  # same length, so cached blocks of NEW could pass for OLD
 
 
 class Bucket:
@@ -70,7 +70,7 @@ class Bucket:
         cases = []
         for name, old, variant in itertools.product(writers, (None, OLD), variants):
             if old and name.endswith("command"):
-                continue  # it does not overwrite
+                continue  # copyFromLocal does not overwrite
             key = f"{name}-{'old' if old else 'new'}-{variant}"
             if old:
                 self.ceph.s3("PUT", f"{self.name}/{key}", old)
@@ -86,7 +86,7 @@ class Bucket:
         return self.ceph.s3("GET", f"{self.name}/{key}") if f">{key}<" in listing else None
 
     def check(self, expected):
-        """Both the bucket and a new mount have the content of each key, or lack the key (None)."""
+        """Check each key's content in the bucket and in a new mount. None means absent."""
         folder = self.mount("reader")
         assert {key: self.stored(key) for key in expected} == expected
         assert {key: (folder / key).read_bytes() if (folder / key).exists() else None
@@ -120,7 +120,7 @@ def test_close_waits_for_a_slow_completion(bucket):
 
 
 def test_the_close_timeout_grows_with_the_file(bucket):
-    bucket.source.write_bytes(NEW * 70_000)  # 42 MB: 42 s more
+    bucket.source.write_bytes(NEW * 70_000)  # 42 MB adds 42 s
     bucket.proxy.add(bucket.completion("f"), delay_s=1)
     bucket.node.alluxio("fs", f"-D{TYPE}=THROUGH", f"-D{CLOSE_TIMEOUT}=100ms", "copyFromLocal",
                         str(bucket.source), "/s3/f")
@@ -136,14 +136,14 @@ def test_open_waits_for_the_slow_persist_of_the_previous_version(bucket):
 
 
 def test_a_failed_close_cleans_up_once_the_path_lock_is_free(bucket):
-    """The writer gives up first. Then the completion succeeds or fails."""
+    """The writer times out first. Then the completion succeeds or fails."""
     writers = bucket.writers(THROUGH, f"{CLOSE_TIMEOUT}=3s")
     cases = bucket.cases(writers, ["finished", "refused"])
     for key, _, _, variant in cases:
         refusal = {"status": 403, "code": "AccessDenied"} if variant == "refused" else {}
         bucket.proxy.add(bucket.completion(key), delay_s=TIMEOUT_S + 5, **refusal)
     assert write_all(cases) == set()
-    # On a slow machine a writer may give up before its upload has got so far.
+    # On a slow machine a writer may time out before its upload reaches the completion.
     bucket.check({key: NEW if variant == "finished" and bucket.proxy.count(bucket.completion(key))
                   else old for key, _, old, variant in cases})
 
@@ -155,7 +155,7 @@ def test_a_refused_overwrite_does_not_leave_its_data_in_the_cache(bucket):
     bucket.check({key: old for key, _, old, _ in cases})
 
 
-def test_a_failed_close_hides_nothing_though_the_ufs_fails_the_clean_up_too(bucket):
+def test_a_failed_close_keeps_the_old_version_even_if_the_cleanup_fails(bucket):
     cases = bucket.cases(bucket.writers(THROUGH), ["down"])
     bucket.proxy.add(r"^(POST|HEAD|DELETE) /[^/]+/.", status=403, code="AccessDenied")
     assert write_all(cases) == set()

@@ -1,5 +1,4 @@
-"""What others change in a store: found by commands, and by masters that keep directories as their stores
-have them (active sync)."""
+"""Changes made directly in the UFS, detected by commands and by active sync."""
 
 import json
 import os
@@ -35,7 +34,7 @@ def fs(node):
 
 @pytest.fixture
 def store(node, request):
-    """A directory of the store that no test had before, with a, b and sub/c, all known to the namespace."""
+    """A new UFS directory with the files a, b and sub/c, all loaded into the namespace."""
     top = node.ufs / request.node.name.partition("[")[0]
     (top / "sub").mkdir(parents=True)
     for name in ("a", "b", "sub/c"):
@@ -57,11 +56,11 @@ def test_check_consistency_finds_and_repairs_what_differs(fs, store):
     (store / "sub/c").chmod(0o600)
     differ = [f"{path}/{name}" for name in ("a", "b", "new", "sub/c")]
     found = "".join(f"{each}\n" for each in differ)
-    for _ in range(2):  # it changes nothing
+    for _ in range(2):  # the check changes nothing
         assert fs("checkConsistency", path) == f"The following files are inconsistent:\n{found}"
-    said = fs("checkConsistency", "-r", "-t", "2", path).splitlines()
-    assert said[0] == f"{path} has: 4 inconsistent files. Repairing with 2 threads."
-    assert sorted(said[1:]) == sorted([""] * 4 + [f"repairing path: {each}" for each in differ] +
+    lines = fs("checkConsistency", "-r", "-t", "2", path).splitlines()
+    assert lines[0] == f"{path} has: 4 inconsistent files. Repairing with 2 threads."
+    assert sorted(lines[1:]) == sorted([""] * 4 + [f"repairing path: {each}" for each in differ] +
                                       [f"{each} repaired" for each in differ])
     assert names(fs, path) == [f"{path}/{name}" for name in ("a", "new", "sub", "sub/c")]
     assert fs("cat", f"{path}/a") == "changed"
@@ -75,7 +74,7 @@ def test_check_consistency_finds_and_repairs_what_differs(fs, store):
         f'Path "{path}/absent" does not exist.\n'
 
 
-def test_needs_sync_has_the_next_access_compare(fs, store):
+def test_needs_sync_makes_the_next_access_sync(fs, store):
     path = f"/{store.name}"
 
     def length(name):
@@ -87,16 +86,16 @@ def test_needs_sync_has_the_next_access_compare(fs, store):
     assert length("a") == 1
     assert fs("needsSync", f"{path}/sub/c") == ""
     assert length("sub/c") == 7
-    assert length("a") == 1  # nobody marked that
+    assert length("a") == 1  # not marked
     fs("needsSync", path)
     assert length("a") == 7
     assert names(fs, path) == [f"{path}/{name}" for name in ("a", "sub", "sub/c")]
     (store / "sub/c").write_text("changed again")
     fs("needsSync", f"{path}/sub/c")
-    assert " 13 " in fs("ls", "-R", path)  # listing what is above looks, too
+    assert " 13 " in fs("ls", "-R", path)  # listing an ancestor also syncs the file
 
 
-def test_a_path_has_a_sync_interval_of_its_own(node, fs, store):
+def test_sync_interval_can_be_set_per_path(node, fs, store):
     path, key = f"/{store.name}", "alluxio.user.file.metadata.sync.interval"
 
     def defaults(*arguments):
@@ -115,7 +114,7 @@ def test_a_path_has_a_sync_interval_of_its_own(node, fs, store):
         f"{key}=0\nalluxio.user.file.readtype.default=NO_CACHE\n"
     (store / "a").write_text("changed")
     (store / "sub/c").write_text("changed")
-    wait_until(lambda: length("sub/c") == 7, "the nearest path counts")
+    wait_until(lambda: length("sub/c") == 7, "the longest prefix applies")
     assert length("a") == 1
     defaults("remove", "-R", "--keys", key, path)
     assert defaults("list") == f"{path}/sub\n"
@@ -139,7 +138,7 @@ def test_sync_points_are_started_listed_and_stopped(fs, store):
 
 
 def tree_of(top):
-    """All below a directory: the content of files, None for directories."""
+    """Map each path below a directory to its content, or to None for a directory."""
     found = {}
     for folder, folders, files in os.walk(top):
         found.update({os.path.relpath(os.path.join(folder, name), top): None for name in folders})
@@ -150,71 +149,71 @@ def tree_of(top):
     return found
 
 
-def same(mounted_top, store):
+def trees_match(mounted_top, store):
     try:
         return tree_of(mounted_top) == tree_of(store)
-    except OSError:  # it changes just now
+    except OSError:  # the tree is changing
         return False
 
 
 @needs_fuse
-def test_a_mount_shows_what_others_change_in_a_local_store(node, fs, store):
+def test_mount_shows_external_changes_in_a_local_ufs(node, fs, store):
     fs("startSync", f"/{store.name}")
     with mounted(node) as mount:
         top = mount.point / store.name
         wait_until(lambda: SYNCED in fs("getSyncPathList"), "the point is synced")
-        assert same(top, store)
+        assert trees_match(top, store)
 
-        def shown(what):
-            wait_until(lambda: same(top, store), what)
+        def wait_visible(what):
+            wait_until(lambda: trees_match(top, store), what)
 
         (store / "a").write_text("changed")
-        shown("a changed file")
+        wait_visible("a changed file")
         (store / "new").write_text("new")
         (store / "b").rename(store / "sub/b")
-        shown("a new file and a renamed one")
+        wait_visible("a new file and a renamed one")
         (store / "sub").rename(store / "moved")
         (store / "moved/c").write_text("after the directory has moved")
-        shown("a renamed directory")
+        wait_visible("a renamed directory")
         (store / "x/y/z").mkdir(parents=True)
         (store / "x/y/z/f").write_text("deep")
-        shown("a new tree")
+        wait_visible("a new tree")
         (store / "x/y/z/f").write_text("deep, and changed")
         for number in range(300):
             (store / f"x/many{number}").write_text(str(number))
-        shown("many new files")
+        wait_visible("many new files")
         shutil.rmtree(store / "x")
         (store / "moved/c").unlink()
-        shown("a removed tree and file")
+        wait_visible("a removed tree and file")
     fs("stopSync", f"/{store.name}")
 
 
-def test_a_store_that_tells_nothing_is_compared_again_and_again(node, fs, tmp_path):
+def test_ufs_without_change_notifications_is_polled(node, fs, tmp_path):
     (tmp_path / "d").mkdir()
     (tmp_path / "d/f").write_text("1")
     with serving(tmp_path) as (url, _):
         fs("mount", "/web", url)
         fs("startSync", "/web")
-        wait_until(lambda: names(fs, "/web") == ["/web/d", "/web/d/f"], "all is known")
+        wait_until(lambda: names(fs, "/web") == ["/web/d", "/web/d/f"], "the tree is loaded")
         (tmp_path / "d/g").write_text("2")
         (tmp_path / "d/f").unlink()
-        wait_until(lambda: names(fs, "/web") == ["/web/d", "/web/d/g"], "what changed is known")
-    # Without its server nothing is gone.
-    wait_until(lambda: "event=active_sync_failed" in node.master.text(), "the store is missed")
+        wait_until(lambda: names(fs, "/web") == ["/web/d", "/web/d/g"], "the changes are synced")
+    # No file disappears while the server is down.
+    wait_until(lambda: "event=active_sync_failed" in node.master.text(), "the sync fails")
     assert names(fs, "/web") == ["/web/d", "/web/d/g"]
     fs("unmount", "/web")
     assert "/web" not in fs("getSyncPathList")
 
 
-def test_a_local_store_that_is_away_loses_nothing(node, fs, tmp_path):
+def test_unavailable_local_ufs_loses_no_metadata(node, fs, tmp_path):
     store, away = tmp_path / "store", tmp_path / "away"
     (store / "d").mkdir(parents=True)
     (store / "d/f").write_text("1")
     fs("mount", "/away", str(store))
     fs("startSync", "/away")
-    wait_until(lambda: names(fs, "/away") == ["/away/d", "/away/d/f"], "all is known")
+    wait_until(lambda: names(fs, "/away") == ["/away/d", "/away/d/f"], "the tree is loaded")
     store.rename(away)
-    wait_until(lambda: f"{store} is not there" in node.master.text(), "the store is missed")
+    wait_until(lambda: f"{store} is not there" in node.master.text(), "the sync fails")
     assert names(fs, "/away") == ["/away/d", "/away/d/f"]
     (away / "d/g").write_text("2")
     away.rename(store)
@@ -222,7 +221,7 @@ def test_a_local_store_that_is_away_loses_nothing(node, fs, tmp_path):
     fs("unmount", "/away")
 
 
-def test_another_leader_goes_on(make_node):
+def test_active_sync_continues_after_failover(make_node):
     masters = Masters(make_node)
     masters.start(worker=False)
     node = masters.node
@@ -238,6 +237,6 @@ def test_another_leader_goes_on(make_node):
     (node.ufs / "d/old").unlink()
     (node.ufs / "d/new").write_text("1")
     masters.wait_for_leader()
-    wait_until(lambda: listed() == ["/d/new"], "the next leader has compared")
+    wait_until(lambda: listed() == ["/d/new"], "the new leader has synced")
     (node.ufs / "d/newer").write_text("1")
-    wait_until(lambda: listed() == ["/d/new", "/d/newer"], "it goes on")
+    wait_until(lambda: listed() == ["/d/new", "/d/newer"], "syncing continues")

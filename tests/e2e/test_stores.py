@@ -1,5 +1,5 @@
-"""Stores that are mounted late, anew or not at all: nothing is written beside them, and nothing that they
-had is forgotten."""
+"""A UFS whose file system is mounted late, remounted or missing: nothing is written to the bare
+mount point, and no metadata is lost."""
 
 import errno
 import os
@@ -17,8 +17,8 @@ SHORT = {"alluxio.user.rpc.retry.max.duration": "500ms", "alluxio.user.block.rea
 
 
 @contextmanager
-def bound(source, place):
-    """As a share that is mounted: nobody may keep it busy."""
+def bind_mounted(source, place):
+    """Simulate a network share with a bind mount. The unmount fails if a daemon keeps it busy."""
     subprocess.run(["mount", "--bind", str(source), str(place)], check=True)
     try:
         yield
@@ -31,18 +31,18 @@ def names(node, path):
     return [line.split()[-1] for line in node.alluxio("fs", "ls", "-f", path).stdout.splitlines()]
 
 
-def refused(node, why, *command):
-    """It fails, and says why; where the machine is slow, not the first time."""
-    def says_why():
+def assert_fails_with(node, why, *command):
+    """Check that the command fails with `why`. A slow machine may need several attempts."""
+    def fails_with_reason():
         done = node.alluxio("fs", *[f"-D{key}={value}" for key, value in SHORT.items()], *command, check=False)
         text = done.stdout + done.stderr
         assert done.returncode != 0 and "does not exist" not in text, command
         return why in text
-    wait_until(says_why, f"{command} says: {why}")
+    wait_until(fails_with_reason, f"{command} says: {why}")
 
 
 @needs_root
-def test_a_share_that_is_mounted_late_gets_what_is_written(make_node):
+def test_share_mounted_late_receives_new_writes(make_node):
     node = make_node({"alluxio.user.file.writetype.default": "CACHE_THROUGH"}).start()
     place, share = node.directory / "place", node.directory / "share"
     for folder in (place, share):
@@ -54,24 +54,24 @@ def test_a_share_that_is_mounted_late_gets_what_is_written(make_node):
     node.alluxio("fs", "copyFromLocal", str(new), "/late/early")
     assert names(node, "/late") == ["/late/early"]
     for result in ("one", "two"):
-        with bound(share, place):
+        with bind_mounted(share, place):
             node.alluxio("fs", "copyFromLocal", str(new), f"/late/{result}")
             node.alluxio("fs", "mkdir", f"/late/{result}.d")
             assert {"/late/a", f"/late/{result}"} <= set(names(node, "/late"))
             node.alluxio("fs", "setTtl", "/late/a", "1d")
         assert (share / result).read_text() == "new" and (share / f"{result}.d").is_dir()
         assert [path.name for path in place.iterdir()] == ["early"]
-        # Away, it is neither written to nor believed to be empty.
+        # While the share is unmounted, it is neither written to nor treated as empty.
         for command in (["ls", "-f", "/late"], ["copyFromLocal", str(new), "/late/lost"],
                         ["ls", "-Dalluxio.user.file.metadata.sync.interval=0", "/late"]):
-            refused(node, f"{place} is not mounted any more", *command)
-    with bound(share, place):
+            assert_fails_with(node, f"{place} is not mounted any more", *command)
+    with bind_mounted(share, place):
         assert "ttl=86400000" in node.alluxio(
             "fs", "stat", "-Dalluxio.user.file.metadata.sync.interval=0", "/late/a").stdout.replace(" ", "")
 
 
 @needs_root
-def test_what_was_written_before_a_share_was_mounted_over_it_is_kept(make_node):
+def test_files_hidden_by_a_late_share_are_kept(make_node):
     node = make_node({"alluxio.user.file.writetype.default": "CACHE_THROUGH",
                       "alluxio.worker.block.heartbeat.interval": "200ms"}).start()
     place, share, aside = node.ufs / "x", node.directory / "share", node.directory / "aside"
@@ -90,8 +90,8 @@ def test_what_was_written_before_a_share_was_mounted_over_it_is_kept(make_node):
     fs("-Dalluxio.user.file.writetype.default=THROUGH", "copyFromLocal", "/etc/hostname", "/x/uncached")
     subprocess.run(["cp", "-p", str(place / "uncached"), str(aside)], check=True)
     fs("free", "/x/uncached")
-    with bound(share, place):
-        # Nobody has to compare anything: what is cached is persisted anew, and nothing else.
+    with bind_mounted(share, place):
+        # Without an explicit sync, the cached files, and only those, are persisted again.
         wait_until(lambda: {str(path.relative_to(share)) for path in share.rglob("*")} ==
                    {"theirs", "file", "deep", "deep/file", "empty"}, "the share has what was written")
         assert (share / "deep/file").read_text() == (place.parent / "x/file").read_text() != ""
@@ -102,17 +102,17 @@ def test_what_was_written_before_a_share_was_mounted_over_it_is_kept(make_node):
         subprocess.run(["cp", "-p", str(aside / "uncached"), str(share)], check=True)
         fs("ls", "-Dalluxio.user.file.metadata.sync.interval=0", "/x")
         assert fs("cat", "/x/uncached") == (aside / "uncached").read_text()
-    # Away, it is neither written to nor believed to be empty.
-    refused(node, f"{place} is not mounted any more", "ls", "-Dalluxio.user.file.metadata.sync.interval=0", "/x")
-    refused(node, f"{place} is not mounted any more", "ls", "-R", "-f", "/")
+    # While the share is unmounted, it is neither written to nor treated as empty.
+    assert_fails_with(node, f"{place} is not mounted any more", "ls", "-Dalluxio.user.file.metadata.sync.interval=0", "/x")
+    assert_fails_with(node, f"{place} is not mounted any more", "ls", "-R", "-f", "/")
     assert "/x/theirs" in fs("ls", "/x") and fs("cat", "/x/file") != ""
-    fs("updateMount", "/")  # it is given up
+    fs("updateMount", "/")  # accepts that the share is gone
     assert names(node, "/x") == [f"/x/{name}" for name in ("deep", "empty", "file", "found", "uncached")]
 
 
 @needs_fuse
 @pytest.mark.parametrize("when", ["stopped", "running", "unmounted"])
-def test_a_missing_store_is_no_missing_file(make_node, when):
+def test_missing_ufs_is_not_reported_as_a_missing_file(make_node, when):
     node = make_node().start()
     store, away = node.directory / "store", node.directory / "away"
     store.mkdir()
@@ -126,35 +126,35 @@ def test_a_missing_store_is_no_missing_file(make_node, when):
             node.worker.stop()
         store.rename(away)
         if when == "unmounted":
-            store.mkdir()  # as the machine finds the mount point of a share that is down
+            store.mkdir()  # the empty mount point of a share that is down
         if when != "running":
             node.start_master()
             node.start_worker()
         why = f"{store} had files" if when == "unmounted" else f"{store} is not there"
         for command in (["ls", "-f", "/sh"], ["cat", "/sh/never"], ["copyFromLocal", "/etc/hostname", "/sh/new"],
                         ["ls", "-Dalluxio.user.file.metadata.sync.interval=0", "/sh"]):
-            refused(node, why, "-Dalluxio.user.file.writetype.default=CACHE_THROUGH", *command)
+            assert_fails_with(node, why, "-Dalluxio.user.file.writetype.default=CACHE_THROUGH", *command)
         if when != "unmounted":
-            refused(node, why, "cat", "/sh/f")
+            assert_fails_with(node, why, "cat", "/sh/f")
             with pytest.raises(OSError) as error:
                 (mount.point / "sh/f").read_text()
             assert error.value.errno not in (errno.ENOENT, errno.ESTALE)
         away.rename(store)
         assert node.alluxio("fs", "cat", "/sh/f").stdout == "f"
-        wait_until(lambda: os.listdir(mount.point / "sh") == ["f"], "nothing is forgotten")
+        wait_until(lambda: os.listdir(mount.point / "sh") == ["f"], "no metadata is lost")
 
 
 @needs_fuse
-def test_nobody_waits_long_for_a_store_that_is_away(make_node):
-    """Masters and workers may be waited for: the calls have minutes."""
+def test_calls_fail_fast_when_the_ufs_is_unavailable(make_node):
+    """The calls keep their retry time of minutes for masters and workers."""
     node = make_node().start()
     store, away = node.directory / "store", node.directory / "away"
     store.mkdir()
     for name in ("f", "g"):
         (store / name).write_text(name)
     node.alluxio("fs", "mount", "/sh", str(store))
-    brief = "alluxd.user.ufs.retry.max.duration=300ms"
-    with mounted(node, properties=[brief, "alluxd.user.worker.retry.max.duration=300ms",
+    short_retry = "alluxd.user.ufs.retry.max.duration=300ms"
+    with mounted(node, properties=[short_retry, "alluxd.user.worker.retry.max.duration=300ms",
                                    "alluxd.fuse.ufs.retry.max.duration=300ms"]) as mount:
         assert sorted(os.listdir(mount.point / "sh")) == ["f", "g"]
         store.rename(away)
@@ -164,12 +164,12 @@ def test_nobody_waits_long_for_a_store_that_is_away(make_node):
             with pytest.raises(OSError, match="Input/output error"):
                 call()
         assert f"{store} is not there" in mount.daemon.text()
-        done = node.alluxio("fs", f"-D{brief}", "cat", "/sh/f", check=False)
+        done = node.alluxio("fs", f"-D{short_retry}", "cat", "/sh/f", check=False)
         assert done.returncode != 0 and f"{store} is not there" in done.stdout + done.stderr
         assert time.monotonic() - began < DEADLINE_S
         away.rename(store)
         assert (mount.point / "sh/f").read_text() == "f"
-        # Nor for a worker that does not come back, once all have waited long enough.
+        # The same holds for a dead worker, once the shared retry time has run out.
         node.worker.kill()
         for _ in range(20):
             with pytest.raises(OSError, match="Input/output error"):
@@ -183,7 +183,7 @@ def test_nobody_waits_long_for_a_store_that_is_away(make_node):
 
 
 @pytest.mark.parametrize("path", ["/", "/sh"])
-def test_a_store_that_was_emptied_is_empty_when_its_mount_is_updated(make_node, path):
+def test_update_mount_accepts_an_emptied_ufs(make_node, path):
     node = make_node().start()
     store = node.ufs if path == "/" else node.directory / "store"
     if path != "/":
@@ -194,7 +194,7 @@ def test_a_store_that_was_emptied_is_empty_when_its_mount_is_updated(make_node, 
     node.master.stop()
     (store / "f").unlink()
     node.start_master()
-    refused(node, f"If it was emptied, run: alluxio fs updateMount {path}", "ls", path, "-f")
+    assert_fails_with(node, f"If it was emptied, run: alluxio fs updateMount {path}", "ls", path, "-f")
     done = node.alluxio("fs", "updateMount", "--readonly", path)
     assert done.stdout == f"Updated mount point options at {path}\n"
     assert "read-only" in node.alluxio("fs", "mount").stdout.replace("not read-only", "", path != "/")
@@ -203,12 +203,12 @@ def test_a_store_that_was_emptied_is_empty_when_its_mount_is_updated(make_node, 
     assert names(node, path) == []
 
 
-def test_a_store_is_not_unmounted_before_it_has_all_files(make_node, tmp_path):
+def test_unmount_requires_all_files_to_be_persisted(make_node, tmp_path):
     node = make_node().start()
     node.alluxio("fs", "mount", "/other", str(tmp_path))
     node.alluxio("fs", "-Dalluxio.user.file.persistence.initial.wait.time=1h", "copyFromLocal", "/etc/hostname",
                  "/other/late")
-    refused(node, "/other/late is not in its under file system yet", "unmount", "/other")
+    assert_fails_with(node, "/other/late is not in its under file system yet", "unmount", "/other")
     node.alluxio("fs", "persist", "/other/late")
     node.alluxio("fs", "copyFromLocal", "/etc/hostname", "/other/soon")
     node.alluxio("fs", "unmount", "/other")

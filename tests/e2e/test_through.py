@@ -1,6 +1,6 @@
-"""Files that are written through (CACHE_THROUGH, THROUGH): after close(2) the under file system has them
-where the namespace has them by then, whoever else was at work. While they are open they are files as
-any other."""
+"""Write-through files (CACHE_THROUGH, THROUGH). After close(2) the UFS has the file at its current
+path in the namespace, whatever other clients did meanwhile. While open, it behaves like any other
+file."""
 
 import errno
 import mmap
@@ -21,7 +21,7 @@ from wire import Channel, block_worker_pb2
 
 pytestmark = needs_fuse
 
-REMOTE = "alluxio.user.short.circuit.enabled=false"  # as where no worker runs
+REMOTE = "alluxio.user.short.circuit.enabled=false"  # as on a host without a worker
 THROUGH = ["CACHE_THROUGH", "THROUGH"]
 
 
@@ -36,7 +36,7 @@ def node():
 
 @pytest.fixture(scope="module")
 def mounts(node):
-    """By name: a mount that writes so. "other" is that of another client."""
+    """Mount points by write mode. "other" acts as another client."""
     def properties(write_type, *more):
         return [f"alluxio.user.file.writetype.default={write_type}", *more]
     with mounted(node, point="c", properties=properties("CACHE_THROUGH")) as cached, \
@@ -58,21 +58,21 @@ def writer(request, mounts):
 
 @pytest.fixture
 def folder(request, mounts):
-    """The name of a directory for this test, which all mounts know."""
+    """Create a directory for this test, visible in all mounts, and return its name."""
     name = request.node.name.translate(str.maketrans("[]", "__"))
     (mounts["other"] / name).mkdir()
     return name
 
 
-def content_in_store(node, path):
-    """What is left when the cache has let go."""
+def content_after_eviction(node, path):
+    """Evict the file, then return its content in the UFS and as read through Alluxd."""
     node.alluxio("fs", "free", "-f", f"/{path}")
     node.alluxio("fs", "ls", "-f", f"/{Path(path).parent}")
     return (node.ufs / path).read_bytes(), node.alluxio("fs", "cat", f"/{path}").stdout.encode()
 
 
 @pytest.mark.parametrize("how", ["removed", "replaced"])
-def test_a_file_that_is_gone_does_not_come_back_over_its_successor(node, mounts, writer, folder,
+def test_removed_file_does_not_overwrite_its_successor(node, mounts, writer, folder,
                                                                    how):
     other = mounts["other"] / folder
     (other / "new").write_bytes(b"B")
@@ -89,10 +89,10 @@ def test_a_file_that_is_gone_does_not_come_back_over_its_successor(node, mounts,
         out.close()
     assert failed.value.errno in (errno.ESTALE, errno.ENOENT)
     assert (other / "f").read_bytes() == b"B"
-    assert content_in_store(node, f"{folder}/f") == (b"B", b"B")
+    assert content_after_eviction(node, f"{folder}/f") == (b"B", b"B")
 
 
-def test_a_file_that_is_removed_stays_away(node, mounts, writer, folder):
+def test_removed_file_is_not_recreated_by_close(node, mounts, writer, folder):
     other = mounts["other"] / folder
     out = open(writer / folder / "f", "wb", buffering=0)
     out.write(b"AAAA")
@@ -104,7 +104,7 @@ def test_a_file_that_is_removed_stays_away(node, mounts, writer, folder):
 
 
 @pytest.mark.parametrize("writer", THROUGH, indirect=True)
-def test_the_store_gets_only_what_was_appended(node, mounts, writer, folder):
+def test_append_sends_only_the_new_data_to_the_ufs(node, mounts, writer, folder):
     path, store, other = writer / folder / "f", node.ufs / folder / "f", mounts["other"] / folder / "f"
     content = os.urandom(3 * MIB)
     path.write_bytes(content)
@@ -119,14 +119,14 @@ def test_the_store_gets_only_what_was_appended(node, mounts, writer, folder):
             content += line
         assert store.stat().st_ino == first
         assert old.read().startswith(content[100:-4]) and far.read().startswith(content[100:-4])
-    with open(store, "ab") as log:  # by somebody else
+    with open(store, "ab") as log:  # directly in the UFS
         log.write(b"3\n")
     with open(path, "ab", buffering=0) as log:
         log.write(b"4\n")
     content += b"3\n4\n"
     assert store.read_bytes() == other.read_bytes() == content
     assert store.stat().st_ino == first
-    with open(path, "ab", buffering=0) as log:  # more than is sent so
+    with open(path, "ab", buffering=0) as log:  # too large to be sent as an append
         log.write(content + content)
     with open(path, "r+b", buffering=0) as file:
         file.seek(0, os.SEEK_END)
@@ -138,7 +138,7 @@ def test_the_store_gets_only_what_was_appended(node, mounts, writer, folder):
 
 
 @pytest.mark.parametrize("what", ["directory", "file"])
-def test_a_file_is_written_to_where_it_was_moved(node, mounts, writer, folder, what):
+def test_renamed_file_is_written_to_its_new_path(node, mounts, writer, folder, what):
     other = mounts["other"] / folder
     (other / "tmp").mkdir()
     with open(writer / folder / "tmp" / "part-0", "wb", buffering=0) as out:
@@ -151,26 +151,26 @@ def test_a_file_is_written_to_where_it_was_moved(node, mounts, writer, folder, w
             (other / "done").mkdir()
             (other / "tmp" / "part-0").rename(other / "done" / "part-0")
         out.write(b"two")
-    assert content_in_store(node, f"{folder}/done/part-0") == (b"one two", b"one two")
+    assert content_after_eviction(node, f"{folder}/done/part-0") == (b"one two", b"one two")
     assert [str(path.relative_to(node.ufs / folder)) for path in (node.ufs / folder).rglob("*")
             if path.is_file()] == ["done/part-0"]
 
 
 @pytest.mark.parametrize("later", [0, 0.5])
-def test_what_no_worker_has_reported_yet_is_freed_too(node, mounts, folder, later):
-    size = 54321 + int(10 * later)  # no other file's
+def test_free_evicts_blocks_not_reported_yet(node, mounts, folder, later):
+    size = 54321 + int(10 * later)  # a size that no other file has
 
     def cached():
         return [path for path in node.ram.rglob("*") if path.is_file() and path.stat().st_size == size]
     (mounts["CACHE_THROUGH"] / folder / "f").write_bytes(bytes(size))
     assert len(cached()) == 1
-    time.sleep(later)  # the worker's report may come while the command runs
+    time.sleep(later)  # the worker's block report may arrive while the command runs
     node.alluxio("fs", "free", f"/{folder}/f")
     assert not cached()
 
 
 @needs_root
-def test_owner_and_mode_are_those_at_the_end(node, writer, folder):
+def test_ufs_gets_the_final_owner_and_mode(node, writer, folder):
     with open(writer / folder / "f", "wb") as out:
         os.fchmod(out.fileno(), 0o600)
         out.write(b"x")
@@ -184,8 +184,8 @@ def test_owner_and_mode_are_those_at_the_end(node, writer, folder):
     assert (there.st_mode & 0o7777, there.st_uid, there.st_gid) == (0o754, 65534, 65534)
 
 
-def test_an_open_file_is_one_as_any_other(node, writer, folder):
-    """In no order, read back, with holes, by mapping, opened twice."""
+def test_open_file_supports_random_access(node, writer, folder):
+    """Random writes, read-back, holes, mmap and a second open all work."""
     file = writer / folder / "f"
     with open(file, "w+b", buffering=0) as out:
         out.write(b"a" * 100)
@@ -201,14 +201,14 @@ def test_an_open_file_is_one_as_any_other(node, writer, folder):
     want = (b"d" + b"a" * 49 + b"c" * 10 + b"a" * 40 + bytes(4900) + b"b" * 10).ljust(70000, b"\0")
     want = (want + b"map").ljust(1 << 20, b"\0")
     assert file.read_bytes() == (node.ufs / folder / "f").read_bytes() == want
-    with open(file, "r+b", buffering=0) as out:  # a file that is there already
+    with open(file, "r+b", buffering=0) as out:  # an existing file
         os.pwrite(out.fileno(), b"e", 1)
         assert os.pread(out.fileno(), 3, 0) == b"dea"
     assert (node.ufs / folder / "f").read_bytes() == b"de" + want[2:]
 
 
-def test_what_was_opened_to_write_alone_is_changed_and_read(node, writer, folder):
-    """Where no worker runs, that has been sent already."""
+def test_write_only_file_can_be_modified_and_read(node, writer, folder):
+    """Without a local worker, the data has already been streamed out."""
     file = writer / folder / "f"
     with open(file, "wb", buffering=0) as out:
         out.write(b"head" + b"a" * 100000)
@@ -226,7 +226,7 @@ def test_what_was_opened_to_write_alone_is_changed_and_read(node, writer, folder
     assert file.read_bytes() == (node.ufs / folder / "f").read_bytes() == b"bbb"
 
 
-def test_programs_that_write_here_and_there(node, writer, folder):
+def test_zip_sqlite_and_bash_can_write(node, writer, folder):
     directory = writer / folder
     with zipfile.ZipFile(directory / "z", "w") as archive:
         archive.writestr("name", b"content" * 1000)
@@ -240,15 +240,15 @@ def test_programs_that_write_here_and_there(node, writer, folder):
     with sqlite3.connect(f"file:{node.ufs / folder / 'db'}?mode=ro", uri=True) as connection:
         assert connection.execute("select sum(n) from t").fetchone() == (499500,)
     connection.close()
-    long = "x" * 100000  # bash writes it to a file, and reads that by another descriptor
+    long = "x" * 100000  # bash writes this to a file and reads it through another descriptor
     assert subprocess.run(["bash", "-c", f"cat <<E\n{long}\nE"], capture_output=True, check=True,
                           env=os.environ | {"TMPDIR": str(directory)}).stdout.decode() == long + "\n"
 
 
 @needs_root
 @pytest.mark.parametrize("existing", [False, True])
-def test_a_close_that_fails_says_why_and_leaves_what_was_there(node, mounts, writer, folder, existing):
-    """The store is full."""
+def test_failed_close_reports_the_error_and_keeps_the_old_version(node, mounts, writer, folder, existing):
+    """The UFS is full."""
     small = node.ufs / folder / "small"
     small.mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", small], check=True)
@@ -271,24 +271,25 @@ def test_a_close_that_fails_says_why_and_leaves_what_was_there(node, mounts, wri
 
 
 def write_as_alluxio(node, path, data):
-    """What a Java client does with THROUGH, up to CompleteFile: the answer of the worker."""
+    """Write like a Java client with THROUGH, stopping before CompleteFile. Return the master
+    channel and the content hash from the worker's reply."""
     root, worker = Channel(node.master_address), Channel(f"{node.host.address}:{node.worker_port}")
     info = root.fs("CreateFile", path=path, options={"writeType": 4}).fileInfo
     command = block_worker_pb2.WriteRequestCommand(type=block_worker_pb2.UFS_FILE, id=-1)
     command.create_ufs_file_options.ufs_path = info.ufsPath
     command.create_ufs_file_options.mount_id = info.mountId
-    answers = list(worker.bidi("BlockWorker", "WriteBlock", iter([
+    replies = list(worker.bidi("BlockWorker", "WriteBlock", iter([
         block_worker_pb2.WriteRequest(command=command),
         block_worker_pb2.WriteRequest(chunk=block_worker_pb2.Chunk(data=data))])))
     worker.close()
-    return root, answers[-1].contentHash
+    return root, replies[-1].contentHash
 
 
 @pytest.mark.parametrize("version", ["2.9.0", "2.9.3"])
-def test_alluxios_clients_write_to_where_the_file_is(node, mounts, folder, version):
+def test_java_client_writes_to_the_current_path(node, mounts, folder, version):
     root, written = write_as_alluxio(node, f"/{folder}/f", b"A")
     options = {"ufsLength": 1}
-    if version == "2.9.3":  # which has it renamed meanwhile, and another one there
+    if version == "2.9.3":  # rename the file meanwhile, and create another at the old path
         options["contentHash"] = written
         (mounts["other"] / folder / "f").rename(mounts["other"] / folder / "g")
         (mounts["other"] / folder / "f").write_bytes(b"B")
@@ -296,12 +297,12 @@ def test_alluxios_clients_write_to_where_the_file_is(node, mounts, folder, versi
     root.close()
     there = {path.name: path.read_bytes() for path in (node.ufs / folder).iterdir()}
     assert there == ({"f": b"A"} if version == "2.9.0" else {"g": b"A", "f": b"B"})
-    assert {name: content_in_store(node, f"{folder}/{name}")[1] for name in there} == there
+    assert {name: content_after_eviction(node, f"{folder}/{name}")[1] for name in there} == there
 
 
 @pytest.mark.parametrize("who", ["remote", "remote blocks"])
-def test_two_who_write_to_one_path_by_streams_do_not_meet(mounts, folder, who):
-    """The first one's file was removed, and its directory has another name."""
+def test_two_streaming_writers_of_one_path_do_not_interfere(mounts, folder, who):
+    """The first writer has one file removed and the directory of another renamed."""
     writer, other = mounts[who] / folder, mounts["other"] / folder
     successor = mounts["remote" if who != "remote" else "remote blocks"] / folder
     (other / "d").mkdir()

@@ -1,4 +1,5 @@
-"""A worker with a small first tier: what is larger, other quotas, pins to a medium, policies of eviction."""
+"""A worker with a small first tier: oversized files, quota changes, pinning to a medium and
+eviction policies."""
 
 import json
 import os
@@ -21,7 +22,7 @@ def node(make_node, tmp_path):
                       "alluxio.user.file.writetype.default": "MUST_CACHE"}).start()
 
 
-def lies_on(node, path, medium):
+def is_on_medium(node, path, medium):
     return f"mediumType={medium}" in node.alluxio("fs", "stat", path).stdout
 
 
@@ -32,45 +33,46 @@ def test_a_file_is_larger_than_the_first_tier(node, tmp_path):
     with mounted(node) as mount:
         (mount.point / "new").write_bytes(data)
         (mount.point / "again").write_bytes(b"old")
-        with open(mount.point / "again", "r+b", buffering=0) as file:  # not in passthrough
+        with open(mount.point / "again", "r+b", buffering=0) as file:  # no passthrough
             for at in range(0, len(data), MIB):
                 file.write(data[at:at + MIB])
-        with open(mount.point / "log", "ab", buffering=0) as file:  # nor is this, though it is new
+        # no passthrough either, although the file is new
+        with open(mount.point / "log", "ab", buffering=0) as file:
             for at in range(0, len(data), MIB):
                 file.write(data[at:at + MIB])
-        with open(mount.point / "new", "r+b", buffering=0) as file:  # that makes a copy
+        with open(mount.point / "new", "r+b", buffering=0) as file:  # copies the file
             file.write(data[:5])
     with mounted(node) as mount:
         for name in ("copied", "new", "again", "log"):
             assert (mount.point / name).read_bytes() == data
-            assert lies_on(node, f"/{name}", "SSD")
+            assert is_on_medium(node, f"/{name}", "SSD")
 
 
 def test_a_pinned_file_moves_to_its_medium(node, tmp_path):
     (tmp_path / "f").write_bytes(b"x")
     node.alluxio("fs", "copyFromLocal", str(tmp_path / "f"), "/f")
-    assert lies_on(node, "/f", "MEM")
+    assert is_on_medium(node, "/f", "MEM")
     node.alluxio("fs", "pin", "/f", "SSD")
-    wait_until(lambda: lies_on(node, "/f", "SSD"), "the file on its medium")
+    wait_until(lambda: is_on_medium(node, "/f", "SSD"), "the file on its medium")
 
 
-def test_a_quota_is_changed_and_a_wrong_one_keeps_no_worker_from_starting(node):
-    def has(mib):
+def test_quota_changes_at_runtime_and_a_bad_one_does_not_block_startup(node):
+    def has_capacity(mib):
         return str(mib * MIB) in node.alluxio("fs", "getCapacityBytes").stdout
 
     node.alluxio("fsadmin", "updateConf", f"{TIERS}.level0.dirs.quota=8MB")
-    wait_until(lambda: has(72), "the new capacity")
+    wait_until(lambda: has_capacity(72), "the new capacity")
     node.alluxio("fsadmin", "updateConf", f"{TIERS}.level0.dirs.quota=1000PB")
     wait_until(lambda: "event=quota_not_changed" in node.worker.text(), "the refusal")
     node.worker.stop()
     node.start_worker()
-    wait_until(lambda: has(68), "the capacity of the site file")
+    wait_until(lambda: has_capacity(68), "the capacity of the site file")
 
 
 def test_the_policy_of_a_path_changes_while_the_cache_is_full(make_node):
     node = make_node({f"{TIERS}.level0.dirs.quota": "1MB",
                       "alluxio.worker.block.heartbeat.interval": "100ms"}).start()
-    texts = [f"{number:03d}\n" * 4096 for number in range(128)]  # twice the cache
+    texts = [f"{number:03d}\n" * 4096 for number in range(128)]  # twice the cache size
     (node.ufs / "data").mkdir()
     for number, text in enumerate(texts):
         (node.ufs / "data" / f"{number:03d}").write_text(text)

@@ -1,5 +1,6 @@
-"""Storage that is full, read-only, damaged or changed behind the cache: a clear error or the right
-bytes, never others. Servers that are away: an answer or an error in time, and a signal ends the wait."""
+"""Storage that is full, read-only, damaged or changed behind the cache gives a clear error or the
+correct data, never wrong data. With an unavailable server, calls return in time, and a signal
+interrupts the wait."""
 
 import errno
 import mmap
@@ -25,10 +26,10 @@ from wire import Channel
 pytestmark = needs_fuse
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="mounts file systems: needs root")
 
-PATIENCE_S = 30  # how long a call may take where it is to succeed
-RETRY_S = 10  # and where a server is away
+PATIENCE_S = 30  # time limit for a call that should succeed
+RETRY_S = 10  # time limit when a server is unavailable
 SLOW = 10 if "ALLUXD_SLOW" in os.environ else 1
-ANSWER_S = 6 * RETRY_S * SLOW  # a call of the kernel may be several of ours
+ANSWER_S = 6 * RETRY_S * SLOW  # one FUSE request may need several RPCs
 MB = 1 << 20
 
 
@@ -67,7 +68,7 @@ def cached_files(node):
             if re.fullmatch(r"\d+\.\d+", path.name) and path.parent.name != ".tmp"]
 
 
-# --- Storage without room ---
+# --- Full storage ---
 
 
 def test_a_tier_full_of_pinned_and_unwritten_files_still_serves(start_node):
@@ -76,12 +77,13 @@ def test_a_tier_full_of_pinned_and_unwritten_files_still_serves(start_node):
                          "alluxio.user.file.persistence.initial.wait.time": "1h"})
     fill(node.ufs, 6, 8 * MB)
     with mounted(node) as mount:
-        fill(mount.point, 3, 8 * MB, "pinned")  # until they are persisted
+        fill(mount.point, 3, 8 * MB, "pinned")  # pinned until they are persisted
         writing = open(mount.point / "writing", "wb")
         writing.write(content("writing", 6 * MB))
         writing.flush()
         check(mount.point, 6, 8 * MB)
-        (mount.point / "more").write_bytes(content("more", 16 * MB))  # there is no room: written through
+        # the cache is full, so this is written through
+        (mount.point / "more").write_bytes(content("more", 16 * MB))
         assert (node.ufs / "more").read_bytes() == content("more", 16 * MB)
         writing.close()
         assert (mount.point / "writing").read_bytes() == content("writing", 6 * MB)
@@ -103,7 +105,7 @@ def small_disk(node, megabytes):
 
 @needs_root
 def test_a_full_disk_under_a_tier_still_serves(make_node):
-    # The index lies there, too: the disk is full before the quota is.
+    # The index is on the same disk, so the disk fills up before the quota is reached.
     node = make_node(PROPERTIES | {"alluxio.user.file.writetype.default": "CACHE_THROUGH",
                                    "alluxio.worker.ramdisk.size": "24MB"})
     node.format_master()
@@ -113,7 +115,7 @@ def test_a_full_disk_under_a_tier_still_serves(make_node):
         node.start_worker()
         fill(node.ufs, 10, 4 * MB)
         with mounted(node) as mount:
-            for _ in range(3):  # what is written finds the disk full of what was read
+            for _ in range(3):  # the reads fill the disk before each round of writes
                 check(mount.point, 10, 4 * MB)
                 fill(mount.point, 3, 4 * MB, "written")
             check(mount.point, 3, 4 * MB, "written")
@@ -123,7 +125,7 @@ def test_a_full_disk_under_a_tier_still_serves(make_node):
             large = mount.point / "large"
             with pytest.raises(OSError):
                 large.write_bytes(content("large", 30 * MB))
-            # As on any file system, what found room may stay.
+            # As on any file system, the part that fitted may remain.
             assert not large.exists() or content("large", 30 * MB).startswith(large.read_bytes())
         node.worker.stop()
         node.start_worker()
@@ -132,12 +134,12 @@ def test_a_full_disk_under_a_tier_still_serves(make_node):
 
 
 @needs_root
-def test_a_tier_that_turns_read_only_is_left(start_node):
+def test_a_tier_that_turns_read_only_is_dropped(start_node):
     node = start_node(**{"alluxio.user.file.writetype.default": "CACHE_THROUGH"})
     fill(node.ufs, 6, MB)
     with mounted(node) as mount:
         check(mount.point, 3, MB)
-        # Whoever opens a path from now on meets a read-only file system.
+        # From now on, every open by path sees a read-only file system.
         subprocess.run(["mount", "--bind", str(node.ram), str(node.ram)], check=True)
         subprocess.run(["mount", "-o", "remount,bind,ro", str(node.ram)], check=True)
         try:
@@ -146,22 +148,23 @@ def test_a_tier_that_turns_read_only_is_left(start_node):
             check(mount.point, 2, MB, "written")
             check(node.ufs, 2, MB, "written")
             check(mount.point, 6, MB)
-            wait_until(lambda: "event=storage_lost" in node.worker.text(), "the worker says so")
+            wait_until(lambda: "event=storage_lost" in node.worker.text(), "the worker logs the lost tier")
             lost = f"{node.ram} (MEM)\n"
-            wait_until(lambda: lost in node.alluxio("fsadmin", "doctor", "storage").stdout, "and the master")
+            wait_until(lambda: lost in node.alluxio("fsadmin", "doctor", "storage").stdout, "the master reports the lost tier")
             assert lost in node.alluxio("fsadmin", "report").stdout
         finally:
-            subprocess.run(["umount", "-l", str(node.ram)], check=True)  # somebody may look at it just now
+            # lazy, because the mount may be busy
+            subprocess.run(["umount", "-l", str(node.ram)], check=True)
         node.worker.stop()
         node.start_worker()
         check(mount.point, 6, MB)
         check(mount.point, 2, MB, "written")
 
 
-def test_a_mount_that_may_open_no_more_files_keeps_those_it_has(start_node):
+def test_open_files_survive_descriptor_exhaustion(start_node):
     node = start_node(**limits(RETRY_S))
     fill(node.ufs, 1, MB)
-    node.alluxio("fs", "load", "/")  # so that the worker has it, and this mount not open
+    node.alluxio("fs", "load", "/")  # cache the file without opening it in this mount
     with mounted(node) as mount:
         pid = mount.daemon.pid
         with open(mount.point / "written", "wb", buffering=0) as file:
@@ -177,7 +180,7 @@ def test_a_mount_that_may_open_no_more_files_keeps_those_it_has(start_node):
         assert (mount.point / "written").read_bytes() == content("written", 2 * MB)
 
 
-# --- Cache files and their index, damaged ---
+# --- Damaged cache files and index ---
 
 
 def damage_truncate(path):
@@ -231,7 +234,7 @@ def test_a_damaged_cache_file_is_fetched_again(start_node, damage, when, short_c
 
 @pytest.mark.parametrize("damage", [damage_truncate, damage_empty, damage_remove, damage_replace])
 @pytest.mark.parametrize("short_circuit", ["true", "false"])
-def test_a_cache_file_that_is_cut_while_it_is_in_use_is_fetched_again(start_node, damage,
+def test_a_cache_file_damaged_while_in_use_is_fetched_again(start_node, damage,
                                                                      short_circuit):
     node = start_node(**{"alluxio.user.short.circuit.enabled": short_circuit})
     fill(node.ufs, 2, 3 * MB + 5)
@@ -263,7 +266,7 @@ def scribble_index(index):
 
 
 @pytest.mark.parametrize("damage", [drop_index, cut_index, scribble_index])
-def test_a_damaged_index_costs_the_cache_and_nothing_else(start_node, damage):
+def test_a_damaged_index_loses_only_the_cache(start_node, damage):
     node = start_node()
     fill(node.ufs, 5, MB)
     with mounted(node) as mount:
@@ -279,7 +282,7 @@ def test_a_damaged_index_costs_the_cache_and_nothing_else(start_node, damage):
         assert len(cached_files(node)) == 5
 
 
-# --- The under file system changes ---
+# --- Changes in the UFS ---
 
 
 def grow(path):
@@ -332,7 +335,7 @@ def test_a_ufs_file_that_changes_is_never_mixed(start_node, change, cached, inte
             try:
                 return point.read_bytes() == after
             except OSError:
-                return False  # the kernel asks again for the length after a second
+                return False  # the kernel refreshes the length after a second
         wait_until(is_new, "the new content is read")
 
 
@@ -353,11 +356,11 @@ def test_a_ufs_file_that_cannot_be_read_gives_an_error(start_node):
         assert (mount.point / "f2").read_bytes() == content("f2", MB)
 
 
-# --- Servers that are away ---
+# --- Unavailable servers ---
 
 
-class Away:
-    """A node with a second one's mount as a nested under file system, and something away."""
+class Outage:
+    """A node whose servers can be killed or stopped. A second node's mount is its nested UFS."""
 
     def __init__(self, make_node, retry_s, **properties):
         self.node = make_node(PROPERTIES | limits(retry_s) | properties | {
@@ -374,12 +377,12 @@ class Away:
         self.other_mount = other
         for folder in (mount.point, mount.point / "nested"):
             assert (folder / "f0").read_bytes() == content("f0", MB)
-            assert (folder / "f1").stat().st_size == MB  # known, and not cached
+            assert (folder / "f1").stat().st_size == MB  # loads the metadata, but not the data
 
     def folder(self, server):
         return self.mount.point / "nested" if server == "ufs" else self.mount.point
 
-    def take(self, server, how):
+    def disable(self, server, how):
         if server == "ufs":
             daemon, start = self.other_mount.daemon, None
         elif server == "master":
@@ -393,23 +396,23 @@ class Away:
             stop_process(daemon)
             self.undo.append(lambda: os.kill(daemon.pid, signal.SIGCONT))
 
-    def give_back(self):
+    def restore(self):
         while self.undo:
             self.undo.pop()()
 
 
 @contextmanager
-def away(make_node, retry_s, **properties):
-    it = Away(make_node, retry_s, **properties)
+def outage(make_node, retry_s, **properties):
+    it = Outage(make_node, retry_s, **properties)
     with mounted(it.other) as other, mounted(it.node) as mount:
         it.prepare(mount, other)
         try:
             yield it
         finally:
-            it.give_back()
+            it.restore()
 
 
-def begin(operation, folder):
+def start_operation(operation, folder):
     command = {"read": ["cat", str(folder / "f1")],
                "write": ["dd", "if=/dev/zero", f"of={folder / 'new'}", "bs=64k", "count=32"],
                "stat": ["stat", str(folder / "never seen")]}[operation]
@@ -417,46 +420,47 @@ def begin(operation, folder):
                             stderr=subprocess.DEVNULL)
 
 
-GONE = [("master", "killed"), ("master", "stopped"), ("worker", "killed"), ("worker", "stopped"),
+OUTAGES = [("master", "killed"), ("master", "stopped"), ("worker", "killed"), ("worker", "stopped"),
         ("ufs", "stopped")]
 
 
 @pytest.mark.sanitized
-@pytest.mark.parametrize("server,how", GONE)
-def test_calls_are_answered_while_a_server_is_away(make_node, server, how):
-    with away(make_node, RETRY_S, **{"alluxd.underfs.local.timeout": f"{15 * SLOW}s"}) as it:
-        it.take(server, how)
-        running = {operation: begin(operation, it.folder(server))
+@pytest.mark.parametrize("server,how", OUTAGES)
+def test_calls_return_while_a_server_is_unavailable(make_node, server, how):
+    with outage(make_node, RETRY_S, **{"alluxd.underfs.local.timeout": f"{15 * SLOW}s"}) as it:
+        it.disable(server, how)
+        running = {operation: start_operation(operation, it.folder(server))
                    for operation in ("read", "write", "stat")}
         start = time.monotonic()
         try:
-            if server == "ufs":  # told before the caller takes the master for dead
+            if server == "ufs":  # the master must reply before the client considers it dead
                 wait_until(lambda: re.fullmatch(
                     "the under file system .*: it is needed for /nested/nobody\n", it.node.alluxio(
-                        "fs", f"-D{RETRY}=2s", "stat", "/nested/nobody", check=False).stdout), "the master says so")
+                        "fs", f"-D{RETRY}=2s", "stat", "/nested/nobody", check=False).stdout), "the master reports the hung UFS")
             for operation, process in running.items():
                 try:
                     process.wait(max(1, start + ANSWER_S - time.monotonic()))
                 except subprocess.TimeoutExpired:
-                    pytest.fail(f"{operation} did not come back within {ANSWER_S} s")
+                    pytest.fail(f"{operation} did not return within {ANSWER_S} s")
         finally:
-            it.give_back()
+            it.restore()
         for process in running.values():
             process.wait(60)
         folder = it.folder(server)
         wait_until(lambda: succeeds(lambda: check(folder, 4, MB)), "files are read again")
-        if server != "ufs":  # a mount does not rename a file that is open, as the driver does
+        if server != "ufs":  # the UFS driver renames an open file, which a mount does not support
             wait_until(lambda: succeeds(lambda: (folder / "after").write_bytes(b"after")),
                        "files are written again")
             assert (folder / "after").read_bytes() == b"after"
 
 
-def test_a_store_that_never_answers_fails_its_own_paths_alone(make_node):
-    """Its calls cannot be ended: the threads that make them stay in the kernel."""
+def test_a_hung_ufs_fails_only_its_own_paths(make_node):
+    """The UFS calls cannot be cancelled: their threads stay blocked in the kernel."""
     quick = {"alluxd.underfs.local.timeout": f"{2 * SLOW}s", "alluxd.user.ufs.retry.max.duration": "100ms"}
-    with away(make_node, 300, **quick) as it:  # who waited for the master would wait for as long
+    # a call that retried against the master would take 300 s
+    with outage(make_node, 300, **quick) as it:
         nested = it.folder("ufs")
-        it.take("ufs", "stopped")
+        it.disable("ufs", "stopped")
         calls = {"rm": lambda: (nested / "f1").unlink(),
                  "mv": lambda: (nested / "f2").rename(nested / "g2"),
                  "mkdir": lambda: (nested / "new").mkdir(),
@@ -464,20 +468,20 @@ def test_a_store_that_never_answers_fails_its_own_paths_alone(make_node):
         with ThreadPoolExecutor(len(calls)) as pool:
             running = {name: pool.submit(call) for name, call in calls.items()}
             assert "nested" in os.listdir(it.mount.point)
-            assert (it.mount.point / "f1").read_bytes() == content("f1", MB)  # of another store
-            assert (nested / "f0").read_bytes() == content("f0", MB)  # it is cached
+            assert (it.mount.point / "f1").read_bytes() == content("f1", MB)  # in another UFS
+            assert (nested / "f0").read_bytes() == content("f0", MB)  # cached
             for name, call in running.items():
                 with pytest.raises(OSError) as failed:
                     call.result(ANSWER_S)
                 assert failed.value.errno == errno.EIO, name
-        told = it.node.alluxio("fs", "rm", "/nested/f3", check=False)
-        assert told.returncode != 0 and "has not answered for" in told.stdout + told.stderr
-        it.give_back()
-        wait_until(lambda: succeeds((nested / "again").mkdir), "the store takes changes again")
+        removal = it.node.alluxio("fs", "rm", "/nested/f3", check=False)
+        assert removal.returncode != 0 and "has not answered for" in removal.stdout + removal.stderr
+        it.restore()
+        wait_until(lambda: succeeds((nested / "again").mkdir), "the UFS accepts changes again")
         assert (it.other.ufs / "again").is_dir()
 
 
-def test_another_worker_is_asked_though_one_that_stands_still_takes_all_the_time(make_node):
+def test_read_tries_another_worker_after_a_hung_one_uses_up_the_deadline(make_node):
     quick = {"alluxio.network.connection.health.check.timeout": "1s", "alluxio.user.short.circuit.enabled": "false"}
     node = make_node(quick).start()
     other = make_node({key: value for key, value in node.properties.items() if "worker" not in key})
@@ -492,8 +496,8 @@ def test_another_worker_is_asked_though_one_that_stands_still_takes_all_the_time
         os.kill(node.worker.pid, signal.SIGCONT)
 
 
-def test_close_tells_what_a_mapping_could_not_write(start_node):
-    """munmap(2) sends the pages, and says nothing."""
+def test_close_reports_a_failed_mmap_writeback(start_node):
+    """munmap(2) writes the pages back but reports no error."""
     node = start_node(alluxio__user__file__writetype__default="MUST_CACHE")
     with mounted(node) as mount:
         (mount.point / "f").write_bytes(b"old" * 2000)
@@ -509,9 +513,9 @@ def test_close_tells_what_a_mapping_could_not_write(start_node):
 
 @needs_root
 @pytest.mark.parametrize("end", [signal.SIGKILL, signal.SIGABRT], ids=["killed", "crashed"])
-def test_a_mount_ends_though_its_thread_and_a_program_wait_for_each_other(start_node, end):
-    """The thread is to have the kernel forget a name, and needs the directory for it, where the program waits for
-    an answer of the mount."""
+def test_mount_exits_while_an_invalidation_is_deadlocked(start_node, end):
+    """A mount thread needs the directory lock to invalidate a dentry. A program holds that lock
+    while it waits for a reply from the mount."""
     node = start_node()
 
     def waits(process):
@@ -519,7 +523,7 @@ def test_a_mount_ends_though_its_thread_and_a_program_wait_for_each_other(start_
             return any(place.read_text(encoding="ascii") == "fuse_reverse_inval_entry"
                        for place in Path(f"/proc/{process.pid}/task").glob("*/wchan"))
         except OSError:
-            return False  # a thread has just ended: look again
+            return False  # a thread has just exited; the caller retries
 
     with mounted(node, point="other") as other, mounted(node) as mount, ThreadPoolExecutor() as pool:
         calls, number = [], 0
@@ -527,8 +531,8 @@ def test_a_mount_ends_though_its_thread_and_a_program_wait_for_each_other(start_
             if all(call.done() for call in calls):
                 folder, number = f"d{number}", number + 1
                 (other.point / folder / "old").mkdir(parents=True)
-                os.listdir(mount.point / folder / "old")  # now the kernel knows it
-                for i in range(4):  # makes the directory this mount's for a while, and others wait
+                os.listdir(mount.point / folder / "old")  # the kernel now caches the dentry
+                for i in range(4):  # gets the directory delegated to `other`, so other clients wait
                     (other.point / folder / f"f{i}").touch()
                 calls = [pool.submit(subprocess.run, ["mkdir", mount.point / folder / "new"], check=False)]
                 time.sleep(0.02)
@@ -541,8 +545,8 @@ def test_a_mount_ends_though_its_thread_and_a_program_wait_for_each_other(start_
 
 
 @pytest.mark.parametrize("server", ["master", "worker"])
-def test_an_unmount_does_not_wait_for_a_server_that_stands_still(start_node, server):
-    """Also not once for each of the many connections to the worker."""
+def test_unmount_does_not_wait_for_a_hung_server(start_node, server):
+    """In particular, it does not wait once for each of the many connections to the worker."""
     node = start_node()
     fill(node.ufs, 200, 300000)
     with mounted(node) as mount:
@@ -563,40 +567,41 @@ def succeeds(call):
     return True
 
 
-@pytest.mark.parametrize("server,how", GONE)
-def test_a_signal_ends_whoever_waits_for_a_server(make_node, server, how):
-    with away(make_node, 100 * SLOW) as it:
-        it.take(server, how)
+@pytest.mark.parametrize("server,how", OUTAGES)
+def test_a_signal_interrupts_the_wait_for_a_server(make_node, server, how):
+    with outage(make_node, 100 * SLOW) as it:
+        it.disable(server, how)
         for end in (signal.SIGTERM, signal.SIGINT, signal.SIGKILL):
             for operation in ("read", "write", "stat"):
-                process = begin(operation, it.folder(server))
+                process = start_operation(operation, it.folder(server))
                 try:
-                    process.wait(1)  # until it waits; some are answered at once
+                    process.wait(1)  # let it block; some calls return at once
                     continue
                 except subprocess.TimeoutExpired:
                     process.send_signal(end)
                 if end == signal.SIGINT and operation == "write":
-                    # dd handles the first one: it closes its file, and waits for that.
+                    # dd handles the first SIGINT: it closes its file and blocks in close(2).
                     try:
                         process.wait(5)
                     except subprocess.TimeoutExpired:
                         process.send_signal(end)
                 try:
-                    process.wait(50)  # half of the time for retries
+                    process.wait(50)  # half of the retry time
                 except subprocess.TimeoutExpired:
-                    pytest.fail(f"{operation} outlives {end.name}")
+                    pytest.fail(f"{operation} survived {end.name}")
                 finally:
                     if process.poll() is None:
-                        it.give_back()
+                        it.restore()
                         process.kill()
                         process.wait(60)
-        it.give_back()
+        it.restore()
         wait_until(lambda: succeeds(lambda: check(it.folder(server), 4, MB)), "files are read again")
 
 
-def test_reading_what_was_lost_unsaved_fails_soon(make_node, tmp_path):
-    """Who frees the worker keeps it. The worker has said that it has it no more. What was saved after it was opened is in the store. What
-    a worker has that is away is waited for, also when the master has given it up."""
+def test_reading_lost_unpersisted_data_fails_fast(make_node, tmp_path):
+    """FreeWorker keeps unpersisted data. A read fails fast once the worker has reported the data
+    lost. A file persisted after it was opened is read from the UFS. A read waits for an unavailable
+    worker that has the data, even after the master has declared that worker lost."""
     node = make_node({"alluxio.master.worker.timeout": "1s", "alluxio.worker.ramdisk.size": "16MB",
                       "alluxio.worker.free.space.timeout": "1s",
                       "alluxio.master.lost.worker.detection.interval": "100ms",
@@ -631,12 +636,12 @@ def test_reading_what_was_lost_unsaved_fails_soon(make_node, tmp_path):
     node.worker.stop()
     with ThreadPoolExecutor() as pool:
         read = pool.submit(node.alluxio, "fs", "cat", "/kept")
-        wait_until(lambda: "event=worker_lost" in node.master.text(), "it is given up")
+        wait_until(lambda: "event=worker_lost" in node.master.text(), "the worker is declared lost")
         assert not read.done()
         node.start_worker()
         assert read.result().stdout == "kept"
-    node.master.stop()  # one with an empty namespace has nothing deleted that only the worker has
+    node.master.stop()  # a master with an empty namespace must not delete the worker's only copy
     node.format_master()
     node.start_master()
-    wait_until(lambda: "event=other_namespace" in node.worker.text(), "the worker knows")
+    wait_until(lambda: "event=other_namespace" in node.worker.text(), "the worker detects the new namespace")
     assert b"kept" in [left.read_bytes() for left in node.ram.glob("alluxioworker.*/??/[0-9]*")]

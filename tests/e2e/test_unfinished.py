@@ -1,4 +1,4 @@
-"""Files that somebody is still writing, read by others."""
+"""Reading files that another client is still writing."""
 
 import contextlib
 import errno
@@ -18,23 +18,24 @@ from netns import Host
 pytestmark = needs_fuse
 
 ELSEWHERE = ["alluxio.user.short.circuit.enabled=false"]  # as on a host without the writer's worker
-SOON_S = 5  # far less than any patience of the mount
+SOON_S = 5  # much shorter than any timeout of the mount
 
 
-def seen(path):
-    """Once the master was told of it: after some 40 ms."""
+def wait_visible(path):
+    """Wait until `path` exists, and return it. The master learns of a new file after about 40
+    ms."""
     wait_until(path.exists, f"{path.name} is there")
     return path
 
 
 @pytest.mark.parametrize("options, write_type", [([], "ASYNC_THROUGH"),
                                                  (["no_passthrough"], "CACHE_THROUGH")])
-def test_what_was_written_so_far_is_read(node, options, write_type):
+def test_data_written_so_far_is_readable(node, options, write_type):
     with mounted(node, properties=[f"alluxio.user.file.writetype.default={write_type}"]) as mount, \
             mounted(node, point="other", options=options) as other, \
             open(mount.point / "log", "wb", buffering=0) as log:
         log.write(b"one\n")
-        theirs = seen(other.point / "log")
+        theirs = wait_visible(other.point / "log")
         assert theirs.stat().st_size == 4
         with open(theirs, "rb", buffering=0) as reader:
             assert reader.read() == b"one\n"
@@ -48,14 +49,14 @@ def test_what_was_written_so_far_is_read(node, options, write_type):
         assert theirs.stat().st_size == 14
 
 
-def test_what_is_written_on_another_host_is_read_without_waiting(node, mount, tmp_path):
-    """The master knows after a second or two where it is written. Until then it seems to be empty."""
+def test_file_being_written_on_another_host_is_read_without_waiting(node, mount, tmp_path):
+    """The master learns the file's location after a second or two. Until then it appears empty."""
     (mount.point / "d").mkdir()
     (mount.point / "d" / "whole").write_bytes(b"whole")
     with mounted(node, point="other", properties=ELSEWHERE) as other, \
             open(mount.point / "d" / "log", "wb", buffering=0) as log:
         log.write(b"so far")
-        theirs = seen(other.point / "d" / "log")
+        theirs = wait_visible(other.point / "d" / "log")
         began = time.monotonic()
         subprocess.run(["cp", "-r", other.point / "d", tmp_path / "copy"], check=True)
         assert time.monotonic() - began < SOON_S
@@ -79,7 +80,7 @@ def test_a_file_that_is_replaced_by_an_unfinished_one_is_stale(node, mount):
         (other.point / "f").unlink()
         with open(other.point / "f", "wb", buffering=0) as new:
             new.write(b"new")
-            seen(mount.point / "f")
+            wait_visible(mount.point / "f")
             (node.ufs / "f").write_bytes(b"so far")
             with pytest.raises(OSError) as error:
                 os.ftruncate(fd, 2)
@@ -100,12 +101,12 @@ def tailed(path, how="-f"):
 
 
 def test_tail_follows(node, mount):
-    """What is being written, and what others append to an older file."""
+    """tail follows a file that is being written, and appends by other clients to an old file."""
     with mounted(node, point="other") as other, mounted(node, point="elsewhere", properties=ELSEWHERE) as elsewhere, \
             mounted(node, point="slow", options=["no_passthrough"]) as slow:
         with open(mount.point / "log", "wb", buffering=0) as log:
             log.write(b"0\n")
-            with tailed(seen(other.point / "log")) as tail:
+            with tailed(wait_visible(other.point / "log")) as tail:
                 for at in range(1, 5):
                     assert tail.readline() == b"%d\n" % (at - 1)
                     log.write(b"%d\n" % at)
@@ -128,7 +129,7 @@ def test_tail_follows(node, mount):
 
 
 def start_worker_in_container(node):
-    """From there it cannot see the processes of its clients."""
+    """Start the worker in a PID namespace, where it cannot see its clients' processes."""
     container = Host(node.host.address)
     container.enter = ["unshare", "--pid", "--fork", "--kill-child"]
     node.worker = Daemon("alluxio-worker", ["-C", str(node.conf)], node.directory / "worker.log", host=container)
@@ -136,8 +137,8 @@ def start_worker_in_container(node):
 
 
 @pytest.mark.parametrize("dies", ["mount", "mount in another container", "host"])
-def test_what_a_killed_writer_left_is_completed(node, mount, dies):
-    """As on a local disk. It is a file like any other then, also in the store."""
+def test_files_of_a_killed_writer_are_completed(node, mount, dies):
+    """As on a local disk, the data becomes an ordinary file. It is also persisted to the UFS."""
     if dies == "mount in another container":
         if os.geteuid() != 0:
             pytest.skip("containers need root")
@@ -158,18 +159,18 @@ def test_what_a_killed_writer_left_is_completed(node, mount, dies):
             os.fsync(log)
             again = os.open(other.point / f"{name}.again", os.O_WRONLY | os.O_CREAT)
             os.write(again, b"whole, ")
-            os.close(os.dup(again))  # completes it, as shells do
+            os.close(os.dup(again))  # completes the file; shells do this
             os.write(again, b"and more")
             os.fsync(again)
             if dies == "host":
                 node.worker.kill()
             with ThreadPoolExecutor(1) as pool:
-                if dies == "mount":  # in the middle of a close(2), of which the master has not heard
+                if dies == "mount":  # kill it during a close(2) that the master has not seen yet
                     stop_process(node.master)
                     wait([pool.submit(old.pop(0).close)], timeout=0.3)
                 other.daemon.kill()
                 os.kill(node.master.pid, signal.SIGCONT)
-            with contextlib.suppress(OSError):  # nothing may be left to be done
+            with contextlib.suppress(OSError):  # may succeed if nothing is left to flush
                 os.close(again)
             for close in (lambda: os.close(log), *(file.close for file in old)):
                 with pytest.raises(OSError):
@@ -189,9 +190,9 @@ def test_what_a_killed_writer_left_is_completed(node, mount, dies):
             file.write(b", and more")
         assert ours.read_bytes() == b"Left, and more"
         wait_until(lambda name=name: (node.ufs / name).exists() and
-                   (node.ufs / name).read_bytes() == b"Left, and more", "the store has it")
+                   (node.ufs / name).read_bytes() == b"Left, and more", "the file is persisted")
     if dies == "mount in another container":
-        node.worker.kill()  # who entered it heeds no SIGTERM
+        node.worker.kill()  # the unshare wrapper ignores SIGTERM
 
 
 OLD = {"old": b"0123456789", "log": b"one\n", "longer": b"first"}
@@ -199,7 +200,7 @@ WRITTEN = {"new": b"new, more", "old": b"012AB5678,", "log": b"one\ntwo\n, more"
 
 
 class Writes:
-    """To files of each kind: made, changed, appended to by O_APPEND, and at the end."""
+    """Writes to four open files: new, modified in place, O_APPEND, and extended by pwrite."""
 
     def __init__(self, directory):
         directory.mkdir()
@@ -214,7 +215,7 @@ class Writes:
         for file, data, at in ((self.new, b"new", 0), (self.old, b"AB", 3), (self.longer, b", second", 5)):
             os.pwrite(file, data, at)
         os.write(self.log, b"two\n")
-        seen(directory / "new")
+        wait_visible(directory / "new")
 
     def go_on(self):
         for file, data, at in ((self.new, b", more", 3), (self.old, b",", 9), (self.longer, b", more", 13)):
@@ -226,7 +227,7 @@ class Writes:
             os.fsync(file)
 
     def close(self):
-        """The files that could not be closed."""
+        """Close all files, and return those for which close failed."""
         return [file for file in self.files if not self.closes(file)]
 
     @staticmethod
@@ -241,15 +242,15 @@ class Writes:
         return {name: (self.directory / name).read_bytes() for name in WRITTEN}
 
 
-def test_what_is_written_while_the_worker_comes_and_goes_is_kept(node, mount):
-    """By who closes meanwhile, by who has given up waiting for it, and by who is killed later."""
+def test_writes_survive_a_worker_restart(node, mount):
+    """Cover three writers: one closes during the outage, one times out, and one is killed later."""
     with mounted(node, point="hasty", properties=["alluxd.user.worker.retry.max.duration=10ms"]) as hasty, \
             mounted(node, point="killed") as killed, ThreadPoolExecutor(1) as pool:
         patient, given_up, dead = (Writes(at.point / name)
                                    for at, name in ((mount, "a"), (hasty, "b"), (killed, "c")))
         with subprocess.Popen(["sh", "-c", 'exec 1<>"$0" && printf 01 && read -r go && printf 23',
                                mount.point / "a" / "shell"], stdin=subprocess.PIPE) as shell:
-            wait_until(lambda: seen(mount.point / "a" / "shell").read_bytes() == b"01", "it writes")
+            wait_until(lambda: wait_visible(mount.point / "a" / "shell").read_bytes() == b"01", "it writes")
             given_up.go_on()
             given_up.sync()
             node.worker.kill()

@@ -1,4 +1,4 @@
-"""Directories of a web server as under file systems."""
+"""A web server's directory as a UFS."""
 
 import errno
 import os
@@ -19,7 +19,7 @@ from mounts import mounted, needs_fuse
 
 @contextmanager
 def serving(directory):
-    """The URL of the directory, and its server."""
+    """Serve the directory over HTTP. Yield its URL and the server process."""
     program = Path(__file__).with_name("web_server.py")
     with subprocess.Popen([sys.executable, str(program), str(directory)], stdout=subprocess.PIPE,
                           text=True) as server:
@@ -29,14 +29,14 @@ def serving(directory):
             server.kill()
 
 
-def test_a_web_directory_does_what_every_store_does(tmp_path):
+def test_web_directory_passes_the_ufs_suite(tmp_path):
     with serving(tmp_path) as (url, _):
         subprocess.run([binaries().parent / "tests/ufs_test_ufs_suite", "--made-by", str(tmp_path), url],
                        check=True)
 
 
 @needs_fuse
-def test_more_files_come_at_a_time_than_there_are_threads(make_node):
+def test_concurrent_reads_are_not_limited_by_the_thread_count(make_node):
     node = make_node().start()
     site = node.directory / "site"
     site.mkdir()
@@ -48,7 +48,7 @@ def test_more_files_come_at_a_time_than_there_are_threads(make_node):
         assert list(readers.map(lambda name: (mount.point / "web" / name).read_text(), names)) == names
 
 
-def test_the_directories_of_a_tree_are_listed_side_by_side_and_may_take_their_time(make_node):
+def test_recursive_listing_is_parallel_and_tolerates_slow_directories(make_node):
     node = make_node().start()
     site = node.directory / "site"
     names = [f"{number}.together-6" for number in range(6)] + ["late.seconds-4"]
@@ -57,8 +57,8 @@ def test_the_directories_of_a_tree_are_listed_side_by_side_and_may_take_their_ti
         (site / name / "file").write_text(name)
     with serving(site) as (url, _):
         node.alluxio("fs", "mount", "/web", url)
-        shown = node.alluxio("fs", "-Dalluxio.user.rpc.retry.max.duration=3s", "ls", "-R", "/web").stdout
-    assert sorted(line.split()[-1] for line in shown.splitlines()) == sorted(
+        listing = node.alluxio("fs", "-Dalluxio.user.rpc.retry.max.duration=3s", "ls", "-R", "/web").stdout
+    assert sorted(line.split()[-1] for line in listing.splitlines()) == sorted(
         f"/web/{name}{below}" for name in names for below in ("", "/below", "/file"))
 
 
@@ -85,7 +85,7 @@ def test_a_mounted_web_directory_is_read_cached_and_never_changed(make_node):
                 assert done.returncode != 0 and "readonly" in done.stdout + done.stderr, done
             (site / "late").write_text("late")
             assert (web / "late").stat().st_size == 4
-        # Without its server, what is cached is served, and the rest is not taken for absent.
+        # With the server down, cached files are still served. Others fail with EIO, not ENOENT.
         for name, content in contents.items():
             assert (web / name).read_bytes() == content
         with pytest.raises(OSError) as failure:
@@ -93,7 +93,7 @@ def test_a_mounted_web_directory_is_read_cached_and_never_changed(make_node):
         assert failure.value.errno == errno.EIO
 
 
-def test_a_silent_store_holds_up_nobody_who_asks_for_others(make_node):
+def test_hung_ufs_does_not_block_requests_for_other_paths(make_node):
     node = make_node().start()
     site = node.directory / "site"
     site.mkdir()
@@ -106,13 +106,14 @@ def test_a_silent_store_holds_up_nobody_who_asks_for_others(make_node):
         node.alluxio("fs", "mount", "--option", "alluxio.underfs.web.connnection.timeout=1s", "/web", url)
         assert node.alluxio("fs", "cat", "/web/cached").stdout == "cached"
 
-        # The web port shows the file, and how its store is.
-        def shown():
+        # The web UI shows the file and the health of its UFS.
+        def listing():
             return web_json(node.web_port, "master/webui_browse?path=/web/cached")
 
-        wait_until(lambda: shown()["fileBlocks"][0]["locations"] == ["127.0.0.1"], "the worker says what it has")
-        assert shown()["fileData"] == "cached"
-        closed = web_json(node.web_port, "master/webui_browse?path=/closed")  # which others may see, and not read
+        wait_until(lambda: listing()["fileBlocks"][0]["locations"] == ["127.0.0.1"], "the worker reports the block")
+        assert listing()["fileData"] == "cached"
+        # other users may stat it but not read it
+        closed = web_json(node.web_port, "master/webui_browse?path=/closed")
         assert closed["currentDirectory"]["sizeBytes"] == 6 and closed["fileData"] is None
         assert "Permission denied" in closed["accessControlException"]
         assert web_json(node.web_port, "master/webui_browse?path=/local")["fileData"] == "local"
@@ -125,7 +126,7 @@ def test_a_silent_store_holds_up_nobody_who_asks_for_others(make_node):
             return [each["error"] for each in web_json(node.web_port, "master/webui_mounttable")["mountPointInfos"]]
 
         os.kill(server.pid, signal.SIGSTOP)
-        # More than the master has threads for one store.
+        # Start more requests than the master has threads for one UFS.
         waiting = [subprocess.Popen([str(binaries() / "alluxio"), "-C", str(node.conf), "fs",
                                      "-Dalluxio.user.rpc.retry.max.duration=500ms", "ls", "-f", f"/web/{i}"],
                                     stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) for i in range(40)]
@@ -138,14 +139,14 @@ def test_a_silent_store_holds_up_nobody_who_asks_for_others(make_node):
         for each in waiting:
             assert each.communicate()[0] != "" and each.returncode != 0
         refused = node.alluxio("fs", "-Dalluxio.user.rpc.retry.max.duration=500ms", "ls", "-f", "/web", check=False)
-        assert "1000 ms" in refused.stdout + refused.stderr  # in which nothing came
-        wait_until(lambda: errors()[0] is None and errors()[1] is not None, "the page names the silent store")
+        assert "1000 ms" in refused.stdout + refused.stderr  # the timeout
+        wait_until(lambda: errors()[0] is None and errors()[1] is not None, "the page names the hung UFS")
         os.kill(server.pid, signal.SIGCONT)
-        wait_until(lambda: node.alluxio("fs", "cat", "/web/late", check=False).stdout == "late", "it is asked again")
-        wait_until(lambda: errors() == [None, None], "the page says that all is well")
+        wait_until(lambda: node.alluxio("fs", "cat", "/web/late", check=False).stdout == "late", "the UFS is used again")
+        wait_until(lambda: errors() == [None, None], "the page shows no errors")
 
 
-def test_a_server_that_stands_still_holds_up_no_stop(make_node):
+def test_hung_server_does_not_block_shutdown(make_node):
     node = make_node().start()
     site = node.directory / "site"
     site.mkdir()
@@ -157,8 +158,8 @@ def test_a_server_that_stands_still_holds_up_no_stop(make_node):
         waiting = [subprocess.Popen([str(binaries() / "alluxio"), "-C", str(node.conf), "fs", *command],
                                     stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
                    for command in (["cat", "/web/file"], ["ls", "-f", "/web"])]
-        time.sleep(0.5)  # so that they probably wait for the server; without that the test passes as well
-        for daemon in (node.worker, node.master):  # the time limit of a request is a minute
+        time.sleep(0.5)  # let them block on the server; the test also passes if they do not
+        for daemon in (node.worker, node.master):  # the request timeout is a minute
             assert daemon.stop(30) == 0
         for client in waiting:
             client.kill()

@@ -1,4 +1,4 @@
-"""What conf/prometheus and conf/grafana ask for: the expressions, and the names of metrics in them."""
+"""The expressions and metric names that conf/prometheus and conf/grafana use."""
 
 import json
 import re
@@ -6,12 +6,13 @@ from pathlib import Path
 
 CONF = Path(__file__).resolve().parents[2] / "conf"
 METRIC = re.compile(r"\b((?:Cluster|Fuse|Master|Process|Server|Worker)_\w+|process_\w+)")
-# Only where a path has a share of the cache (fsadmin pathConf add --property alluxd.worker.cache.percent=..).
+# These exist only if a path has a cache share (fsadmin pathConf add --property
+# alluxd.worker.cache.percent=..).
 OF_DATASETS = {"Worker_CacheHitsPerPath", "Worker_CacheMissesPerPath"}
 
 
 def expressions():
-    """{expression: where it stands}, as Prometheus takes them."""
+    """Return {expression: location}, with Grafana's variables substituted."""
     found = {}
     for file in sorted((CONF / "grafana").glob("*.json")):
         for panel in json.loads(file.read_text(encoding="utf-8"))["panels"]:
@@ -27,12 +28,12 @@ def expressions():
 
 
 def names():
-    """{name of a metric: where it stands}; a histogram's is that of its timer."""
+    """Return {metric name: location}. A histogram is listed under the name of its timer."""
     return {re.sub(r"_seconds_(bucket|count|sum)$", "", name): where
             for text, where in expressions().items() for name in METRIC.findall(text)}
 
 
 def missing(pages):
-    """What none of these pages of metrics has, with where it is asked for."""
+    """Return {metric name: location} for the metrics that none of these pages exports."""
     there = set(re.findall(r"(?m)^# TYPE (\S+?)(?:_seconds)? ", "\n".join(pages)))
     return {name: where for name, where in names().items() if name not in there | OF_DATASETS}

@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
-"""A web server over a directory, as Apache or nginx would be one: with listings, ranges and ETags.
+"""A static web server like Apache or nginx, with listings, ranges and ETags.
 
-Usage: web_server.py DIRECTORY [PORT]. Prints its port, and serves until it is killed. Files with a name
-like "x.together-40" are sent when 40 requests for such files wait, and so are listings of such
-directories. The listing of "x.seconds-4" takes 4 seconds.
-"""
+Usage: web_server.py DIRECTORY [PORT]. Prints its port and serves until it is killed. A file or
+listing with a name like "x.together-40" is held back until 40 such requests are waiting. The
+listing of "x.seconds-4" takes 4 seconds."""
 import functools
 import http.server
 import os
@@ -26,7 +25,7 @@ def wait_for_others(count):
 
 
 class Handler(http.server.SimpleHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"  # connections are kept
+    protocol_version = "HTTP/1.1"  # keep-alive
     disable_nagle_algorithm = True
 
     def log_message(self, *args):

@@ -1,5 +1,5 @@
-"""The gRPC contract from outside: protos compiled when the tests start, and an authenticated
-channel as any language's client would make it."""
+"""Black-box access to the gRPC API: protos compiled at import time, and an authenticated channel
+like the one that a client in any language would open."""
 
 import atexit
 import queue
@@ -88,11 +88,11 @@ class Channel:
 
     @staticmethod
     def _class(descriptor):
-        # protobuf 4 gives the generated class of a descriptor this way.
+        # This is how protobuf 4 exposes the generated class of a descriptor.
         return descriptor._concrete_class
 
     def call(self, service, name, request=None, timeout=DEADLINE_S, **fields):
-        """A unary call: the reply; grpc.RpcError with the server's status."""
+        """Make a unary call and return the reply. Raise grpc.RpcError with the server's status."""
         path, method = self._method(service, name)
         if request is None:
             request = self._class(method.input_type)(**fields)
@@ -110,7 +110,7 @@ class Channel:
                            metadata=self.metadata)
 
     def stream(self, service, name, timeout=DEADLINE_S, **fields):
-        """A server stream: the list of its messages."""
+        """Make a server-streaming call and return the list of its messages."""
         path, method = self._method(service, name)
         stub = self.channel.unary_stream(
             path, request_serializer=lambda message: message.SerializeToString(),

@@ -1,5 +1,5 @@
-"""The unmodified Alluxio 2.9.3 client, shell and TestRunner, and Hadoop's tests of file systems through
-that client (tests/java/run), against a node."""
+"""Run the unmodified Alluxio 2.9.3 client, shell and TestRunner against a node, and Hadoop's file
+system contract tests through that client. See tests/java/run."""
 
 import contextlib
 import os
@@ -27,7 +27,7 @@ pytestmark = pytest.mark.skipif(shutil.which("mvn") is None or shutil.which("jav
 @contextlib.contextmanager
 def started(**properties):
     one = Node(tempfile.mkdtemp(prefix="alluxd-java-"), {
-        "alluxio.user.hostname": "127.0.0.1",  # the worker's: clients are on its host
+        "alluxio.user.hostname": "127.0.0.1",  # same as the worker's, so clients are local
         "alluxio.worker.ramdisk.size": "2GB",
         "alluxio.job.master.rpc.port": free_ports(1)[0],
         "alluxio.job.master.web.port": free_ports(1)[0],
@@ -47,7 +47,7 @@ def node():
 
 @pytest.fixture(scope="module")
 def node_with_socket():
-    """Clients on the worker's host then send and fetch their data through its socket."""
+    """A node whose local clients transfer data through the worker's domain socket."""
     with tempfile.TemporaryDirectory() as folder, started(**{
         "alluxio.worker.data.server.domain.socket.address": f"{folder}/socket",
         "alluxio.conf.dynamic.update.enabled": "true",
