@@ -6,18 +6,19 @@ set(CMAKE_C_EXTENSIONS ON) # gnu17: accept4, memfd_create and other Linux calls
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 
-option(ALLUXD_WERROR "Warnings are errors" ON)
+option(ALLUXD_WERROR "Treat compiler warnings as errors" ON)
 option(ALLUXD_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
-set(ALLUXD_SANITIZE "" CACHE STRING "address,undefined or thread")
-set(ALLUXD_VERSION "2.9.3" CACHE STRING "The Alluxio version whose wire contract is spoken")
+set(ALLUXD_SANITIZE "" CACHE STRING "Sanitizers to enable: address,undefined or thread")
+set(ALLUXD_VERSION "2.9.3" CACHE STRING "The Alluxio version whose protocol is implemented")
 
 include(GNUInstallDirs)
 include(cmake/alluxd.cmake)
 
-# The systemd units, the link for mount(8) and the place of the site file are settled by now.
+# The prefix is fixed at configure time: the systemd units, the mount(8) helper link and the path of
+# the site file depend on it.
 install(CODE "
     if(NOT CMAKE_INSTALL_PREFIX STREQUAL [[${CMAKE_INSTALL_PREFIX}]])
-        message(FATAL_ERROR \"This build is for ${CMAKE_INSTALL_PREFIX}: for another prefix run \"
+        message(FATAL_ERROR \"This build is configured for ${CMAKE_INSTALL_PREFIX}: for another prefix run \"
             \"scripts/build.sh release -DCMAKE_INSTALL_PREFIX=\${CMAKE_INSTALL_PREFIX} first\")
     endif()")
 

@@ -1,4 +1,4 @@
-# Flags of all our code, and one function for each kind of target.
+# Common compiler flags, and helper functions that define libraries and programs.
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
@@ -11,7 +11,7 @@ pkg_check_modules(cmocka REQUIRED IMPORTED_TARGET cmocka)
 
 set(debug -g)
 if(ALLUXD_SANITIZE)
-    set(debug -g1) # reports need lines alone, and so it compiles faster
+    set(debug -g1) # sanitizer reports need only line numbers, and this compiles faster
 endif()
 add_library(alx_flags INTERFACE)
 target_compile_definitions(alx_flags INTERFACE _GNU_SOURCE ALLUXD_VERSION="${ALLUXD_VERSION}"
@@ -22,26 +22,26 @@ target_compile_options(alx_flags INTERFACE -Wall -Wextra -Wshadow -Wconversion -
     -Wmissing-prototypes -Wvla -Wno-missing-field-initializers -fno-omit-frame-pointer
     ${debug})
 if(CMAKE_C_COMPILER_ID STREQUAL "Clang")
-    # ALX_ASSERT(!"what is impossible") is meant.
+    # Allow the idiom ALX_ASSERT(!"message").
     target_compile_options(alx_flags INTERFACE -Wno-string-conversion)
 endif()
 if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64" AND NOT ALLUXD_SANITIZE)
-    # Where gcc knows a bound of its length, it makes "rep movs" of a memcpy(). For a name that takes several times
-    # as long as the C library does.
+    # GCC inlines a memcpy() of bounded length as "rep movs". For short strings such as file names,
+    # that is several times slower than calling the C library.
     target_compile_options(alx_flags INTERFACE -mstringop-strategy=libcall)
 endif()
 if(ALLUXD_WERROR)
     target_compile_options(alx_flags INTERFACE -Werror)
 endif()
 if(ALLUXD_FUZZ)
-    add_compile_options(-fsanitize=fuzzer-no-link) # what the fuzzers reach guides them
+    add_compile_options(-fsanitize=fuzzer-no-link) # coverage instrumentation for the fuzzers
 endif()
 if(ALLUXD_SANITIZE)
     add_compile_options(-fsanitize=${ALLUXD_SANITIZE})
     add_link_options(-fsanitize=${ALLUXD_SANITIZE})
     find_program(GOLD ld.gold)
     if(GOLD)
-        add_link_options(-fuse-ld=gold) # takes a third of the time
+        add_link_options(-fuse-ld=gold) # links three times as fast
     endif()
     if(ALLUXD_SANITIZE MATCHES "undefined")
         add_compile_options(-fno-sanitize-recover=undefined)
@@ -50,7 +50,8 @@ if(ALLUXD_SANITIZE)
 endif()
 target_link_libraries(alx_flags INTERFACE Threads::Threads)
 
-# alx_library(NAME DEPS...): all *.c of the current folder and below, as one static library.
+# alx_library(NAME DEPS...): build a static library from all *.c files in the current directory and
+# below, except main.c.
 function(alx_library name)
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
     list(FILTER sources EXCLUDE REGEX "/main\\.c$")
@@ -64,7 +65,7 @@ function(alx_library name)
     target_link_libraries(${name} PUBLIC alx_flags ${ARGN})
 endfunction()
 
-# alx_program(NAME DEPS...): main.c of the current folder, installed.
+# alx_program(NAME DEPS...): build and install a program from main.c in the current directory.
 function(alx_program name)
     add_executable(${name} main.c)
     target_link_libraries(${name} PRIVATE alx_flags ${ARGN})

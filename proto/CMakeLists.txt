@@ -21,4 +21,4 @@ add_library(alx_proto STATIC ${generated})
 set_target_properties(alx_proto PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_include_directories(alx_proto PUBLIC ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(alx_proto PUBLIC PkgConfig::libprotobuf-c)
-target_compile_options(alx_proto PRIVATE -w) # generated code is not ours to mend
+target_compile_options(alx_proto PRIVATE -w) # no warnings for generated code

@@ -4,10 +4,10 @@
 #   release   optimised, with debug information; programs in build/release/bin
 #   asan      with AddressSanitizer and UndefinedBehaviorSanitizer
 #   tsan      with ThreadSanitizer
-#   fuzz      the libFuzzer programs alone, in build/fuzz/fuzz (clang)
+#   fuzz      only the libFuzzer programs, in build/fuzz/fuzz (requires clang)
 #
-# Arguments after the kind go to CMake, as in: scripts/build.sh release -DALLUXD_WERROR=OFF
-# JOBS: how many compilers at once (default: one a core).
+# Further arguments are passed to CMake, as in: scripts/build.sh release -DALLUXD_WERROR=OFF
+# JOBS sets the number of parallel compile jobs (default: one per core).
 set -u
 top=$(cd "$(dirname "$0")/.." && pwd)
 fail() {
@@ -21,20 +21,20 @@ case $kind in
 release | asan | tsan) targets=(all) ;;
 fuzz) targets=(fuzzers) ;;
 -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;
-*) fail "no kind \"$kind\": release, asan, tsan or fuzz" ;;
+*) fail "unknown build type \"$kind\": expected release, asan, tsan or fuzz" ;;
 esac
 for tool in cmake ninja protoc-c; do
-    command -v $tool >/dev/null || fail "no $tool: run scripts/install-deps.sh"
+    command -v $tool >/dev/null || fail "$tool not found: run scripts/install-deps.sh"
 done
 
 cd "$top" || exit 1
 mkdir -p "build/$kind" || exit 1
 log=build/$kind/build.log
 options=()
-export CCACHE_DEPEND=1 # what is not in the cache yet is compiled without being preprocessed before
+export CCACHE_DEPEND=1 # on a cache miss, compile without a separate preprocessor run
 command -v ccache >/dev/null && options+=(-DCMAKE_C_COMPILER_LAUNCHER=ccache)
 cmake --preset "$kind" "${options[@]}" "$@" >"$log" 2>&1 ||
-    { tail -n 30 "$log" >&2; fail "CMake failed: see $log; scripts/install-deps.sh installs what is missing"; }
+    { tail -n 30 "$log" >&2; fail "CMake failed: see $log; scripts/install-deps.sh installs missing dependencies"; }
 cmake --build "build/$kind" --target "${targets[@]}" -j "${JOBS:-$(nproc)}" >>"$log" 2>&1 ||
-    { grep -E -A 12 'error|FAILED|undefined reference' "$log" | head -n 60 >&2; fail "see $log"; }
+    { grep -E -A 12 'error|FAILED|undefined reference' "$log" | head -n 60 >&2; fail "build failed: see $log"; }
 echo "Built build/$kind"

@@ -1,20 +1,21 @@
 #!/usr/bin/env bash
-# scripts/ceph.sh start DIR   a real Ceph on this machine, for tests and for trying out; all of it in DIR
-# scripts/ceph.sh stop DIR    end it, and remove DIR
+# scripts/ceph.sh start DIR   start a local Ceph cluster in DIR, for tests and experiments
+# scripts/ceph.sh stop DIR    stop the cluster and remove DIR
 #
-# One monitor, one OSD (a sparse file of 4 GiB, or CEPH_SIZE), one MDS with a CephFS, and a gateway for S3, of the
-# packages that scripts/install-deps.sh ceph installs. It takes 3 s and 170 MB of memory, and listens on
-# 127.0.0.1 alone. `start` prints how to reach it, as lines KEY=VALUE; DIR/env has them, too. Where there is
-# /dev/fuse, the CephFS is mounted on CEPHFS_DIR.
+# The cluster has one monitor, one OSD (a sparse file of CEPH_SIZE, default 4 GiB), one MDS with a
+# CephFS, and an S3 gateway. Install the packages with scripts/install-deps.sh ceph. The cluster
+# starts in 3 s, uses 170 MB of memory, and listens only on 127.0.0.1. `start` prints the connection
+# settings as KEY=VALUE lines and saves them in DIR/env. If /dev/fuse is available, the CephFS is
+# mounted on CEPHFS_DIR.
 #
-# DIR/run/NAME.pid are the daemons mon.a, osd.0, mds.a, client.rgw and fuse, to be stopped or killed by
-# tests: `start` starts again what does not run.
+# DIR/run/NAME.pid holds the pid of each daemon (mon.a, osd.0, mds.a, client.rgw and fuse), so that
+# tests can stop or kill it. `start` restarts any daemon that is not running.
 set -euo pipefail
 
 daemons=(fuse client.rgw mds.a osd.0 mon.a)
 s3_access_key=CEPHTESTACCESSKEY000
-s3_secret_key=ceph/test+secret/key0123456789abcdefghij # '/' and '+', as real ones have
-deadline_s=${CEPH_DEADLINE_S:-120} # for each step: one that has failed mostly says so at once
+s3_secret_key=ceph/test+secret/key0123456789abcdefghij # contains '/' and '+', like real keys
+deadline_s=${CEPH_DEADLINE_S:-120} # per step; most failures are reported immediately
 
 fail() {
     echo "ceph: $*" >&2
@@ -23,19 +24,19 @@ fail() {
 
 # ---------------------------------------------------------------- daemons
 
-# The pid of a daemon that runs. Another process may have got that of one that ended.
+# Print the pid of a daemon if it is running. Check its command line, because pids are reused.
 running() { # NAME
     local pid
     [ -s "$dir/run/$1.pid" ] && pid=$(<"$dir/run/$1.pid") &&
         grep -qzFx "$dir/ceph.conf" "/proc/$pid/cmdline" 2>/dev/null && echo "$pid"
 }
 
-# Start it unless it runs, and wait until it is ready.
+# Start a daemon unless it is running, and wait until it is ready.
 run() { # NAME READY COMMAND...
     local name=$1 ready=$2 end=$((SECONDS + deadline_s))
     shift 2
     if ! running "$name" >/dev/null; then
-        # Its own session keeps Ctrl-C away.
+        # A separate session protects the daemon from Ctrl-C.
         setsid "$@" -f --conf "$dir/ceph.conf" </dev/null >"$dir/log/$name.out" 2>&1 9>&- &
         echo $! >"$dir/run/$name.pid"
         until running "$name" >/dev/null || ! kill -0 $! 2>/dev/null; do sleep 0.02; done
@@ -44,16 +45,16 @@ run() { # NAME READY COMMAND...
     until "$ready"; do
         if ! running "$name" >/dev/null || [ $SECONDS -ge "$end" ]; then
             tail -n 8 "$dir/log/$name.out" >&2
-            fail "$name has ended, or was not ready within $deadline_s s (above, and in $dir/log)"
+            fail "$name exited or was not ready within $deadline_s s (see above and $dir/log)"
         fi
         sleep 0.1
     done
 }
 
-# Also what a daemon that was killed has left mounted.
+# Unmount the CephFS, including a stale mount left by a killed daemon.
 unmount() { umount -l "$dir/fs" 2>/dev/null || fusermount3 -uz "$dir/fs" 2>/dev/null || true; }
 
-end_all() {
+stop_all() {
     local name pid
     unmount
     for name in "${daemons[@]}"; do
@@ -65,19 +66,19 @@ end_all() {
     true
 }
 
-# What a daemon says itself: the monitor's maps may tell of one that was killed.
-says() { # NAME COMMAND PATTERN
+# Query the daemon directly, because the monitor's maps may still list a killed daemon.
+daemon_reports() { # NAME COMMAND PATTERN
     timeout 10 ceph --admin-daemon "$dir/run/$1.asok" "$2" 2>/dev/null | grep -Eq "$3"
 }
-mon_ready() { says mon.a mon_status '"state": "leader"'; }
-osd_ready() { says osd.0 status '"state": "active"'; }
-mds_ready() { says mds.a status '"state": "up:active"'; }
+mon_ready() { daemon_reports mon.a mon_status '"state": "leader"'; }
+osd_ready() { daemon_reports osd.0 status '"state": "active"'; }
+mds_ready() { daemon_reports mds.a status '"state": "up:active"'; }
 rgw_ready() { curl -fs -m 10 -o "$dir/log/rgw.answer" "http://127.0.0.1:$s3_port"; }
 fuse_ready() { mountpoint -q "$dir/fs"; }
 
 # ---------------------------------------------------------------- a new cluster
 
-# Two ports that nobody has, nor is given by chance, nor by tests/e2e.
+# Print two unused ports outside the ephemeral range and the range that tests/e2e uses.
 free_ports() {
     local port found=()
     while [ ${#found[@]} -lt 2 ]; do
@@ -102,7 +103,7 @@ admin socket = $dir/run/\$name.asok
 log to stderr = false
 err to stderr = true
 auth allow insecure global id reclaim = false
-# One copy of everything.
+# No replication.
 osd pool default size = 1
 osd pool default min size = 1
 osd pool default pg num = 4
@@ -111,9 +112,9 @@ osd pool default pg autoscale mode = off
 osd crush chooseleaf type = 0
 mon allow pool size one = true
 mon max pg per osd = 1000
-# A disk that is nearly full is not this cluster's business.
+# Keep running even if the host's disk is nearly full.
 mon data avail crit = 0
-# Changes are gathered for a second otherwise, of which a start makes fifteen.
+# By default changes are batched for 1 s, and startup makes 15 of them.
 paxos propose interval = 0.05
 paxos min wait = 0.01
 
@@ -125,18 +126,18 @@ osd data = $dir/osd
 osd objectstore = bluestore
 bluestore block size = ${CEPH_SIZE:-4G}
 bluestore fsck on mkfs = false
-# Opening and closing the store waits for a poll each time: 250 ms otherwise.
+# Each open and close of BlueStore waits for one poll interval, 250 ms by default.
 bdev aio poll ms = 20
 bluestore cache autotune = false
 bluestore cache size = 64M
 osd memory target = 896M
-# Else one that was stopped for 16 s answers nobody any more until it is started again.
+# Otherwise an OSD that was paused for 16 s stops serving requests until it is restarted.
 osd pool default read lease ratio = 1000
 
 [mds]
 mds data = $dir/mds
 mds cache memory limit = 64M
-# For clients that do not come back after a kill -9: 45 s otherwise.
+# Shorten the wait for clients that never reconnect after kill -9 (default 45 s).
 mds reconnect timeout = 5
 
 [client]
@@ -147,7 +148,7 @@ rgw data = $dir/rgw
 # Without tcp_nodelay each GET of a small object takes 40 ms.
 rgw frontends = beast endpoint=127.0.0.1:$s3_port tcp_nodelay=1
 rgw dns name = localhost
-# The room of removed objects is free after seconds: two hours otherwise.
+# Reclaim the space of deleted objects within seconds (default two hours).
 rgw gc obj min wait = 5
 rgw gc processor period = 5
 CONF
@@ -160,7 +161,7 @@ key() { # NAME CAPS...
 
 admin() {
     timeout "$deadline_s" "$@" --conf "$dir/ceph.conf" >>"$dir/log/create.out" 2>&1 ||
-        { tail -n 5 "$dir/log/create.out" >&2; fail "\"$*\" failed (above)"; }
+        { tail -n 5 "$dir/log/create.out" >&2; fail "\"$*\" failed (see above)"; }
 }
 
 create_mon() {
@@ -206,7 +207,7 @@ S3_ENDPOINT=http://127.0.0.1:$s3_port
 S3_ACCESS_KEY=$s3_access_key
 S3_SECRET_KEY=$s3_secret_key
 ENV
-    mv "$dir/env.new" "$dir/env" # its presence says that all is made
+    mv "$dir/env.new" "$dir/env" # this file marks the cluster as fully created
 }
 
 # ---------------------------------------------------------------- commands
@@ -216,10 +217,10 @@ start() {
     command -v ceph-mds >/dev/null || fail 'Ceph is not installed: scripts/install-deps.sh ceph'
     if [ ! -e "$dir/env" ]; then
         new=1
-        end_all # of a start that was killed
+        stop_all # clean up after an interrupted start
         find "$dir" -mindepth 1 -not -name lock -delete
         read -r mon_port s3_port < <(free_ports)
-        trap end_all EXIT
+        trap stop_all EXIT
         trap 'exit 130' INT TERM HUP
         create_mon
     else
@@ -243,21 +244,21 @@ start() {
 }
 
 case ${1:-} in
-start | stop) [ $# -eq 2 ] || fail "$1 needs a DIR" ;;
+start | stop) [ $# -eq 2 ] || fail "$1 requires a DIR argument" ;;
 -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;
-*) fail 'start DIR, or stop DIR' ;;
+*) fail 'usage: ceph.sh start|stop DIR' ;;
 esac
 dir=$(realpath -m -- "$2")
-# ceph.conf gives other characters a meaning, and Unix sockets have short names.
-[[ $dir =~ ^[A-Za-z0-9/._+-]{1,80}$ ]] || fail "$dir: at most 80 letters, digits and / . _ + -"
-[ ! -d "$dir" ] || [ -e "$dir/lock" ] || [ -z "$(ls -A "$dir")" ] || fail "$dir holds other files"
+# Other characters are special in ceph.conf, and Unix socket paths are limited in length.
+[[ $dir =~ ^[A-Za-z0-9/._+-]{1,80}$ ]] || fail "$dir: the path must be at most 80 characters from A-Z a-z 0-9 / . _ + -"
+[ ! -d "$dir" ] || [ -e "$dir/lock" ] || [ -z "$(ls -A "$dir")" ] || fail "$dir contains unrelated files"
 unset CEPH_ARGS CEPH_CONF CEPH_KEYRING
 if [ "$1" = start ]; then
     mkdir -p "$dir"
     exec 9>"$dir/lock"
-    flock -w "$deadline_s" 9 || fail "$dir: another start has not come to its end"
+    flock -w "$deadline_s" 9 || fail "$dir: another start is still in progress"
     start
 elif [ -d "$dir" ]; then
-    end_all
+    stop_all
     rm -rf --one-file-system "$dir"
 fi

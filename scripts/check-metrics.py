@@ -1,14 +1,18 @@
 #!/usr/bin/python3
-"""check-metrics.py [DASHBOARD...]: are the dashboards and alerts in conf/ of any use?
+"""check-metrics.py [DASHBOARD...]: check the dashboards and alerts in conf/ against a cluster.
 
-Starts three masters, two workers, a mount and a Prometheus (packages prometheus, python3-grpc), lets them work a little,
-and asks Prometheus for every expression in conf/grafana and conf/prometheus. Each must be understood, and give
-something. Then it ends a worker and a standby, reads more than the caches hold, and waits until the alerts for that
-fire. Prints what is wrong; 1: something is. Takes two or three minutes.
+Starts three masters, two workers, a mount and Prometheus (packages prometheus and python3-grpc),
+runs a small workload, and evaluates every expression in conf/grafana and conf/prometheus. Each must
+be valid and return data. Then kills a worker and a standby, reads more data than the caches hold,
+and waits for the corresponding alerts to fire. Prints any problems, and exits with 1 if there are
+any. Takes two or three minutes.
 
-Of each DASHBOARD, the JSON of one that was made for Alluxio, it names the panels that get no figures.
+Each DASHBOARD is the JSON file of a dashboard written for Alluxio. The script lists its panels that
+get no data.
 
-ALLUXD_BIN is the folder of the binaries, as for the end-to-end tests. PATH must have prometheus and promtool."""
+ALLUXD_BIN is the directory of the binaries, as in the end-to-end tests. prometheus and promtool
+must be on PATH.
+"""
 
 import getpass
 import json
@@ -30,13 +34,13 @@ from masters import PATIENT, Masters  # noqa: E402
 from mounts import mounted  # noqa: E402
 from watched import CONF, expressions, names  # noqa: E402
 
-# They are there only when something is wrong, or rare.
-MAY_BE_EMPTY = ("alerts.yml:", "For how long the oldest one waits", "What waits", "Age of the last checkpoint")
+# These return data only after a failure or a rare event.
+MAY_BE_EMPTY = ("alerts.yml:", "Oldest persist wait", "Queue length", "Checkpoint age")
 FIRE = {"AlluxioWorkerDown", "AlluxioWorkersLost", "AlluxioMasterDown", "AlluxioCacheTooSmall"}
 
 
 class Prometheus:
-    """It reads the files of conf/prometheus as they are, but for the hosts and the times."""
+    """A Prometheus server that uses conf/prometheus, with only hosts and intervals changed."""
 
     def __init__(self, folder, jobs):
         self.port, = free_ports(1)
@@ -54,13 +58,13 @@ class Prometheus:
             ["prometheus", f"--config.file={folder / 'prometheus.yml'}", f"--storage.tsdb.path={folder / 'data'}",
              f"--web.listen-address=127.0.0.1:{self.port}", "--log.level=warn"])
 
-    def ask(self, what, **arguments):
+    def get(self, what, **arguments):
         url = f"http://127.0.0.1:{self.port}/api/v1/{what}?{urllib.parse.urlencode(arguments)}"
         try:
             with urllib.request.urlopen(url, timeout=10) as answer:
                 return json.loads(answer.read())["data"]
         except urllib.error.HTTPError as error:
-            if error.code == 503:  # it starts: an OSError for wait()
+            if error.code == 503:  # still starting; wait() catches this as an OSError
                 raise
             return json.loads(error.read())["error"]
 
@@ -69,7 +73,7 @@ class Prometheus:
         while True:
             try:
                 left = done()
-            except OSError:  # it starts
+            except OSError:  # still starting
                 left = "Prometheus"
             if not left:
                 return True
@@ -80,7 +84,7 @@ class Prometheus:
 
 
 def work(masters, point):
-    """Some of everything, so that there is something to show."""
+    """Run a mixed workload, so that all metrics have data."""
     node = masters.node
     (node.ufs / "data").mkdir(exist_ok=True)
     for i in range(20):
@@ -92,14 +96,14 @@ def work(masters, point):
             (point / f"new{turn}-{i}").write_bytes(b"y" * 1000)
             (point / f"new{turn}-{i}").rename(point / f"old{turn}-{i}")
         node.alluxio("fs", "-Dalluxio.user.short.circuit.enabled=false", "cat", "/data/1")
-    channel = masters.channel(getpass.getuser())  # as Java clients ask
+    channel = masters.channel(getpass.getuser())  # use the same RPCs as Java clients
     channel.status("/data")
     channel.list("/data")
     channel.close()
 
 
 def check_pages(pages):
-    """promtool reads them, and complains of names that are Alluxio's: only what is not understood counts."""
+    """Check that promtool can parse the pages. Ignore its lint warnings about Alluxio's names."""
     good = True
     for url in pages:
         with urllib.request.urlopen(url, timeout=10) as answer:
@@ -113,13 +117,13 @@ def check_pages(pages):
 def check_expressions(prometheus):
     good = True
     for text, where in expressions().items():
-        found = prometheus.ask("query", query=text)
+        found = prometheus.get("query", query=text)
         if isinstance(found, str) or (not found["result"] and not any(each in where for each in MAY_BE_EMPTY)):
-            print(f"check-metrics: {where}: {found if isinstance(found, str) else 'nothing'}: {text}")
+            print(f"check-metrics: {where}: {found if isinstance(found, str) else 'no data'}: {text}")
             good = False
     for name, where in names().items():
-        if not prometheus.ask("query", query=f'{{__name__=~"{name}(_seconds_count)?"}}')["result"]:
-            print(f"check-metrics: {where}: there is no {name}")
+        if not prometheus.get("query", query=f'{{__name__=~"{name}(_seconds_count)?"}}')["result"]:
+            print(f"check-metrics: {where}: no such metric: {name}")
             good = False
     return good
 
@@ -130,15 +134,15 @@ def panels_of(part):
 
 
 def name_empty_panels(prometheus, file):
-    """With the variables of Alluxio's own dashboard."""
-    def gives_figures(target):
+    """Print the panels that get no data, substituting the variables of Alluxio's dashboard."""
+    def has_data(target):
         text = target["expr"].replace("$masters", "alluxio-master").replace("$workers", "alluxio-worker")
-        found = prometheus.ask("query", query=text.replace("$alluxio_user", getpass.getuser()))
+        found = prometheus.get("query", query=text.replace("$alluxio_user", getpass.getuser()))
         return not isinstance(found, str) and found["result"]
 
     panels = list(panels_of(json.loads(Path(file).read_text(encoding="utf-8"))))
-    empty = [panel["title"] for panel in panels if not all(map(gives_figures, panel["targets"]))]
-    print(f"{file}: {len(panels) - len(empty)} of {len(panels)} panels get figures. Not:", ", ".join(empty) or "none")
+    empty = [panel["title"] for panel in panels if not all(map(has_data, panel["targets"]))]
+    print(f"{file}: {len(panels) - len(empty)} of {len(panels)} panels have data. Empty:", ", ".join(empty) or "none")
 
 
 def main():
@@ -164,8 +168,8 @@ def main():
         prometheus = Prometheus(Path(top), jobs)
         ends.callback(prometheus.process.terminate)
         good = prometheus.wait(
-            lambda: 6 - len(prometheus.ask("query", query="up == 1")["result"]), "these are not scraped")
-        for _ in range(5):  # rates want several readings
+            lambda: 6 - len(prometheus.get("query", query="up == 1")["result"]), "targets not scraped")
+        for _ in range(5):  # rates need several samples
             work(masters, mount.point)
             time.sleep(1)
         good &= check_pages(f"http://{each}/metrics/prometheus/" for targets in jobs.values() for each in targets)
@@ -173,9 +177,9 @@ def main():
         for file in sys.argv[1:]:
             name_empty_panels(prometheus, file)
 
-        def quiet():
-            return {each["labels"]["alertname"] for each in prometheus.ask("alerts")["alerts"]}
-        print("Alerts before:", ", ".join(sorted(quiet())) or "none")
+        def active_alerts():
+            return {each["labels"]["alertname"] for each in prometheus.get("alerts")["alerts"]}
+        print("Alerts before:", ", ".join(sorted(active_alerts())) or "none")
         (masters.node.ufs / "large").mkdir()
         masters.standbys()[0].master.kill()
         numbers = count()
@@ -185,23 +189,23 @@ def main():
                 (masters.node.ufs / f"large/{i}").write_bytes(b"z" * (1 << 20))
                 (mount.point / f"large/{i}").read_bytes()
             return "AlluxioCacheTooSmall" not in firing(prometheus)
-        good &= prometheus.wait(flood, "no alert of a cache that is too small")
+        good &= prometheus.wait(flood, "AlluxioCacheTooSmall did not fire")
         second.worker.kill()
         fired = set()
 
-        def silent():
+        def missing_alerts():
             fired.update(firing(prometheus))
             return FIRE - fired - {"AlluxioCacheTooSmall"}
-        good &= prometheus.wait(silent, "these alerts do not fire")
-        for each in prometheus.ask("alerts")["alerts"]:
+        good &= prometheus.wait(missing_alerts, "alerts that did not fire")
+        for each in prometheus.get("alerts")["alerts"]:
             if each["state"] == "firing":
                 print(f"{each['labels']['alertname']}: {each['annotations']['summary']}. {each['annotations']['action']}")
-    print("Every expression gives something, and the alerts fire." if good else "check-metrics: see above")
+    print("All expressions return data, and the alerts fire." if good else "check-metrics: see above")
     return 0 if good else 1
 
 
 def firing(prometheus):
-    return {each["labels"]["alertname"] for each in prometheus.ask("alerts")["alerts"] if each["state"] == "firing"}
+    return {each["labels"]["alertname"] for each in prometheus.get("alerts")["alerts"] if each["state"] == "firing"}
 
 
 if __name__ == "__main__":

@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
-# scripts/install-deps.sh [build|test|ceph|java|bench]...   install the Debian packages that are missing
+# scripts/install-deps.sh [build|test|ceph|java|bench]...   install missing Debian packages
 #
 #   build   to build and run (gcc, CMake, the libraries)
-#   test    to run the tests (cmocka, pytest, gRPC for Python, clang's sanitizers and fuzzer), and ceph
-#   ceph    a Ceph to be started by scripts/ceph.sh (270 MB)
-#   java    for tests/java, the unmodified Alluxio client (Maven, a JDK)
-#   bench   what scripts/bench measures beside (fio, iperf3, h2load, nghttpd, rclone, s3fs)
+#   test    to run the tests (cmocka, pytest, gRPC for Python, clang's sanitizers and fuzzer);
+#           includes ceph
+#   ceph    to run a Ceph cluster with scripts/ceph.sh (270 MB)
+#   java    to run tests/java with the unmodified Alluxio client (Maven, a JDK)
+#   bench   the baselines for scripts/bench (fio, iperf3, h2load, nghttpd, rclone, s3fs)
 #
-# Without arguments: build and test. Says nothing when nothing is missing. Needs root or sudo, for
-# apt-get alone. Made for Debian 12; on other systems it names what to install.
+# The default is build and test. Prints nothing if all packages are installed. Requires root or
+# sudo, which is used only for apt-get. Written for Debian 12; on systems without apt-get, it lists
+# the packages to install.
 set -u
 fail() {
     echo "install-deps: $*" >&2
@@ -37,11 +39,11 @@ for kind; do
     java) wanted+=("${java[@]}") ;;
     bench) wanted+=("${bench[@]}") ;;
     -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;
-    *) fail "no kind \"$kind\": build, test, ceph, java or bench" ;;
+    *) fail "unknown package group \"$kind\": expected build, test, ceph, java or bench" ;;
     esac
 done
 command -v apt-get >/dev/null ||
-    fail "no apt-get here. Install what these Debian packages hold: ${wanted[*]}"
+    fail "apt-get not found. Install the equivalents of these Debian packages: ${wanted[*]}"
 
 missing=()
 for package in "${wanted[@]}"; do
@@ -52,7 +54,7 @@ done
 
 as_root=()
 if [ "$(id -u)" -ne 0 ]; then
-    command -v sudo >/dev/null || fail "needs root to install: ${missing[*]}"
+    command -v sudo >/dev/null || fail "root is required to install: ${missing[*]}"
     as_root=(sudo)
 fi
 log=$(mktemp)
@@ -62,8 +64,8 @@ apt() {
         "$@" >>"$log" 2>&1
 }
 echo "Installing ${missing[*]} ..."
-# The lists of a fresh container are empty, those of an old one are stale.
+# If the first attempt fails, update the package lists: they may be empty or stale.
 apt install --no-install-recommends "${missing[@]}" ||
     { apt update && apt install --no-install-recommends "${missing[@]}"; } ||
-    { tail -n 20 "$log" >&2; fail "apt-get failed (above): is the network there, and is this Debian 12?"; }
+    { tail -n 20 "$log" >&2; fail "apt-get failed (see above): check the network, and that this is Debian 12"; }
 echo "Installed in $SECONDS s"

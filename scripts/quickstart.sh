@@ -1,19 +1,22 @@
 #!/usr/bin/env bash
-# scripts/quickstart.sh [DIR]                 read DIR (default /usr/share) through a cache node on this machine
-# scripts/quickstart.sh URI [KEY=VALUE]...    the same for a store, such as s3://BUCKET/PREFIX
-# scripts/quickstart.sh --ceph [DIR]          the same for a directory, a CephFS and a bucket, side by side
-# scripts/quickstart.sh stop                  end the node, unmount, remove everything it made
+# Start a cache node on this machine, and compare reads through it with native reads.
 #
-# Installs what is needed, builds, starts a master and a worker, mounts the namespace, reads the tree twice
-# and prints a table with the native speed beside it. The node keeps running for a look around; Ctrl-C while
-# it works undoes everything. The last line of the table is of a second mount, made with -o ro as data sets are.
+# scripts/quickstart.sh [DIR]                read DIR (default /usr/share) through the cache
+# scripts/quickstart.sh URI [KEY=VALUE]...   read an under file system, such as s3://BUCKET/PREFIX
+# scripts/quickstart.sh --ceph [DIR]         compare a directory, a CephFS and a bucket
+# scripts/quickstart.sh stop                 stop the node, unmount, and remove all its files
 #
-# Of a store at most 2 GB are read, and nothing is written to it. Its options (docs/ufs.md) are given as
-# KEY=VALUE; keys for S3 are found as AWS's own programs find them. --ceph starts a Ceph on this machine, and
-# fills it with 110 MB of what DIR has.
+# Installs dependencies, builds, starts a master and a worker, mounts the namespace, reads the tree
+# twice and prints the speeds. The last row of the table is for a second mount with -o ro, as is
+# usual for data sets. The node keeps running afterwards so that you can explore it. Ctrl-C during
+# the run undoes everything.
 #
-# ALLUXD_QUICKSTART_HOME   where the node lives (default /tmp/alluxd-quickstart-UID)
-# ALLUXD_BIN               programs that are built already: nothing is installed or built then
+# With a URI, at most 2 GB are read and nothing is written. Pass the options of the under file
+# system (docs/ufs.md) as KEY=VALUE. S3 credentials are found in the same way as by the AWS
+# tools. --ceph starts a local Ceph cluster and fills it with 110 MB of data from DIR.
+#
+# ALLUXD_QUICKSTART_HOME   the node's directory (default /tmp/alluxd-quickstart-UID)
+# ALLUXD_BIN               directory of prebuilt programs; skips installing and building
 set -u
 top=$(cd "$(dirname "$0")/.." && pwd)
 home=${ALLUXD_QUICKSTART_HOME:-/tmp/alluxd-quickstart-$(id -u)}
@@ -27,7 +30,7 @@ stop_node() {
     local at
     for at in "$mount" "$read_only"; do
         grep -qs " $at fuse" /proc/self/mounts || continue
-        # -f also where a shell still stands in it.
+        # Fall back to -f if the mount is busy, e.g. as a shell's working directory.
         "$bin/alluxio-fuse" umount "$at" >/dev/null 2>&1 ||
             "$bin/alluxio-fuse" umount -f "$at" >/dev/null 2>&1 ||
             umount -l "$at" 2>/dev/null || fusermount3 -uz "$at"
@@ -54,44 +57,45 @@ case ${1:-} in
 --ceph) ceph=1; shift ;;
 *://*) uri=$1; shift ;;
 esac
-# Options may be secrets, and everybody can read a command line: begin again without them.
+# Options may contain secrets, and command lines are visible to all users. Re-execute with the
+# options in the environment instead.
 if [ -n "$uri" ] && [ $# -gt 0 ]; then
     ALLUXD_QUICKSTART_OPTIONS=$(printf 'alluxio.master.mount.table.root.option.%s\n' "$@") exec "$BASH" "$0" "$uri"
 fi
 store_options=${ALLUXD_QUICKSTART_OPTIONS:-}
 unset ALLUXD_QUICKSTART_OPTIONS
-[ -e "$home/conf" ] && fail "a node is running in $home: end it with scripts/quickstart.sh stop"
+[ -e "$home/conf" ] && fail "a node is running in $home: stop it with scripts/quickstart.sh stop"
 if [ -z "$uri" ]; then
     data=${1:-/usr/share}
-    data=$(cd "$data" 2>/dev/null && pwd) || fail "$1 is not a directory that can be read"
-    [ -n "$(find "$data" -type f -print -quit 2>/dev/null)" ] || fail "$data holds no files to read"
+    data=$(cd "$data" 2>/dev/null && pwd) || fail "$1 is not a readable directory"
+    [ -n "$(find "$data" -type f -print -quit 2>/dev/null)" ] || fail "$data contains no files"
 fi
-# It is removed at the end.
+# Refuse a directory that has other content, because "stop" removes it.
 [ -n "$(ls -A "$home" 2>/dev/null)" ] && fail "$home is not empty: set ALLUXD_QUICKSTART_HOME to a new directory"
 
 if [ -z "${ALLUXD_BIN:-}" ]; then
     "$top/scripts/install-deps.sh" build ${ceph:+ceph} || exit 1
     "$top/scripts/build.sh" release || exit 1
 fi
-[ -e /dev/fuse ] || fail 'there is no /dev/fuse: load the kernel module (modprobe fuse), or give the container the device'
-{ [ -r /dev/fuse ] && [ -w /dev/fuse ]; } || fail '/dev/fuse is closed to this user: as root, chmod 666 /dev/fuse'
+[ -e /dev/fuse ] || fail '/dev/fuse is missing: run modprobe fuse, or pass the device to the container'
+{ [ -r /dev/fuse ] && [ -w /dev/fuse ]; } || fail 'no permission to use /dev/fuse: as root, run chmod 666 /dev/fuse'
 
-# A second Ctrl-C must not cut the cleaning short.
+# A second Ctrl-C must not interrupt the cleanup.
 trap 'trap "" INT TERM HUP; trap - EXIT; echo; echo "Interrupted: cleaning up."; stop_node; exit 130' INT TERM HUP
 trap 'trap "" INT TERM HUP; stop_node' EXIT
 
 mkdir -p "$home/conf" "$home/logs" "$mount" "$read_only" "$tier" || exit 1
 
-# ---------------------------------------------------------------- what is read
+# ---------------------------------------------------------------- test data
 
-# A Ceph with the same files in a CephFS and in a bucket.
+# Start a Ceph cluster, and copy the same files to its CephFS and to a bucket.
 fill_ceph() {
     local files
-    echo "Starting a Ceph ..."
+    echo "Starting a Ceph cluster ..."
     "$top/scripts/ceph.sh" start "$home/ceph" >"$home/ceph.env" || return
     # shellcheck disable=SC1091
     . "$home/ceph.env"
-    echo "Filling it ..."
+    echo "Copying test data to Ceph ..."
     mkdir "$home/data" "$home/top" "$CEPHFS_DIR/data" || return
     find "$data" -type f -exec cat {} + 2>/dev/null | head -c 110M | split -b 110K -d -a 4 - "$home/data/"
     cp "$home/data/"* "$CEPHFS_DIR/data" && sync -f "$CEPHFS_DIR" || return
@@ -102,7 +106,7 @@ fill_ceph() {
 }
 
 if [ -n "$ceph" ]; then
-    fill_ceph || fail "Ceph could not be filled"
+    fill_ceph || fail "cannot start Ceph or copy the test data to it"
     data=$home/data
     root=$home/top
 elif [ -n "$uri" ]; then
@@ -154,7 +158,7 @@ fi
 "$bin/alluxio-fuse" mount -C "$home/conf" -o no_protect "$mount" / || exit 1
 "$bin/alluxio-fuse" mount -C "$home/conf" -o ro,no_protect "$read_only" / >/dev/null || exit 1
 
-# ---------------------------------------------------------------- the figures
+# ---------------------------------------------------------------- measurements
 
 . "$top/scripts/bench/stress.sh"
 pass() { # NAME ROOT [--digest]
@@ -162,15 +166,16 @@ pass() { # NAME ROOT [--digest]
     line=$(read_tree "$names" "$2" ${3:-} ${uri:+--limit 2000000000}) || fail "reading $2 failed"
     eval "$(tr ' ' '\n' <<<"$line" | sed "s/^/$1_/")"
 }
-# The page cache of the kernel would hide the disk: a cold read needs root.
+# Cold reads require dropping the kernel's page cache, which only root can do.
 cold=''
 drop_caches() { sync; [ "$(id -u)" = 0 ] && echo 3 >/proc/sys/vm/drop_caches 2>/dev/null; }
 counter() { curl -fs "http://localhost:$1/metrics/prometheus/" | awk -v n="$2_" 'index($1, n) == 1 {s += $2} END {printf "%.0f", s}'; }
 row() { printf '%-28s %10s %10s %12s %12s\n' "$@"; }
 ratio() { [ -z "$2" ] && echo - || awk -v a="$1" -v b="$2" 'BEGIN {printf "%.2f x", b == 0 ? 0 : a / b}'; }
 
-# SAME is a tree with the same files, NATIVE another way to read them: either may be missing.
-look_at() { # TITLE PLACE SAME NATIVE
+# Measure reads of PLACE and append the results to the table. SAME is a tree with identical files,
+# used to compare checksums. NATIVE is a path to read them without the cache. Either may be empty.
+measure() { # TITLE PLACE SAME NATIVE
     local title=$1 place=$2 same=$3 native=$4 names=${3:-$2} worker_web before after hits sums=''
     if drop_caches; then cold=1; fi
     if [ -n "$native" ]; then
@@ -207,7 +212,7 @@ look_at() { # TITLE PLACE SAME NATIVE
         row pass seconds files/s MB/s 'vs native'
         # shellcheck disable=SC2154
         if [ -n "$native" ]; then
-            row "native, $([ -n "$cold" ] && echo cold || echo "as found")" "$native_cold_seconds" "$native_cold_files_per_s" "$native_cold_mb_per_s" -
+            row "native, $([ -n "$cold" ] && echo cold || echo "first pass")" "$native_cold_seconds" "$native_cold_files_per_s" "$native_cold_mb_per_s" -
             row 'native, warm' "$native_warm_seconds" "$native_warm_files_per_s" "$native_warm_mb_per_s" -
         else
             native_cold_mb_per_s='' native_warm_mb_per_s=''
@@ -216,23 +221,23 @@ look_at() { # TITLE PLACE SAME NATIVE
         row 'mount, first pass' "$first_seconds" "$first_files_per_s" "$first_mb_per_s" "$(ratio "$first_mb_per_s" "$native_cold_mb_per_s")"
         row 'mount, second pass (cached)' "$second_seconds" "$second_files_per_s" "$second_mb_per_s" "$(ratio "$second_mb_per_s" "$native_warm_mb_per_s")"
         # shellcheck disable=SC2154
-        row 'read-only mount, the same' "$again_seconds" "$again_files_per_s" "$again_mb_per_s" "$(ratio "$again_mb_per_s" "$native_warm_mb_per_s")"
+        row 'read-only mount (cached)' "$again_seconds" "$again_files_per_s" "$again_mb_per_s" "$(ratio "$again_mb_per_s" "$native_warm_mb_per_s")"
     } >>"$home/table"
 }
 
 if [ -n "$ceph" ]; then
-    look_at 'A local directory' "$mount/local" "$data" "$data"
-    look_at "A CephFS" "$mount/cephfs" "$data" "$CEPHFS_DIR/data"
-    look_at 'A bucket' "$mount/s3" "$data" ''
+    measure 'A local directory' "$mount/local" "$data" "$data"
+    measure "A CephFS" "$mount/cephfs" "$data" "$CEPHFS_DIR/data"
+    measure 'A bucket' "$mount/s3" "$data" ''
 elif [ -n "$uri" ]; then
-    look_at "$uri" "$mount" '' ''
+    measure "$uri" "$mount" '' ''
 else
-    look_at "$data" "$mount" "$data" "$data"
+    measure "$data" "$mount" "$data" "$data"
 fi
 cat "$home/table"
 echo
-echo "The node is running. Look around: ls $mount; $bin/alluxio fs ls -C $home/conf /"
-echo "End it, leaving nothing behind: scripts/quickstart.sh stop"
-# All is done: a Ctrl-C that comes now undoes nothing, and is no failure either.
+echo "The node is running. Try: ls $mount; $bin/alluxio fs ls -C $home/conf /"
+echo "To stop it and remove its files: scripts/quickstart.sh stop"
+# The run is complete. From here on, Ctrl-C neither undoes anything nor causes a failure.
 trap '' INT TERM HUP
 trap - EXIT

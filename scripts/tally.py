@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""Count what JUnit files of ctest or pytest tell: prints "PASSED FAILED SKIPPED".
+"""Count the results in JUnit files from ctest or pytest, and print "PASSED FAILED SKIPPED".
 
-Usage: tally.py FILE [AGAIN]. AGAIN is of a second run of the tests that failed, each alone. What
-passed there counts as passed, and is named FLAKY on standard error, as what failed is named FAIL,
-with the lines that say why.
+Usage: tally.py FILE [AGAIN]. AGAIN holds the results of rerunning the failed tests in isolation. A
+test that passed there counts as passed and is reported as FLAKY; otherwise it is reported as FAIL.
+Both reports go to standard error, with the test's output.
 
-A cmocka program is one test to ctest; the tests inside are counted by what it printed.
+ctest treats a cmocka program as one test, so its test cases are counted from its output.
 
-Usage: tally.py --failed FILE. Names those of pytest that failed, as pytest takes them.
+Usage: tally.py --failed FILE. Print the node ids of the failed pytest tests.
 """
 import re
 import sys
@@ -27,31 +27,31 @@ def numbers(pattern, text):
 
 
 def name(case):
-    """Without the "@group" that xdist adds: pytest knows no such test."""
+    """Return the test's name without xdist's "@group" suffix, which pytest does not accept."""
     return f"{case.get('classname', '')}: {re.sub(r'@[a-z]+$', '', case.get('name'))}"
 
 
-def said(case):
-    """What a test printed, and why it failed."""
+def output_of(case):
+    """Return the failure reasons and the output of a test."""
     reasons = [each.text or "" for each in case if each.tag in ("failure", "error")]
     return "\n".join(reasons + [case.findtext("system-out") or ""])
 
 
-def tell(verdict, case):
-    lines = [line for line in said(case).strip().splitlines() if not CMOCKA_FINE.match(line)]
+def report(verdict, case):
+    lines = [line for line in output_of(case).strip().splitlines() if not CMOCKA_FINE.match(line)]
     print(verdict, name(case), file=sys.stderr)
     for line in lines[-OUTPUT_LINES:]:
         print(f"     {line}", file=sys.stderr)
 
 
 def tally(case):
-    """(passed, failed, skipped) of one test case."""
+    """Return (passed, failed, skipped) for one test case."""
     output = case.findtext("system-out") or ""
     passed = numbers(CMOCKA_PASSED, output)
     failed = numbers(CMOCKA_FAILED, output)
     skipped = numbers(CMOCKA_SKIPPED, output)
     trouble = any(each.tag in ("failure", "error") for each in case)
-    reported = REPORT.search(output)  # by a process whose exit code nobody looked at
+    reported = REPORT.search(output)  # may come from a process whose exit code was not checked
     if trouble or reported or case.get("status") == "fail":
         return passed, max(failed, 1), skipped
     if case.find("skipped") is not None:
@@ -62,7 +62,7 @@ def tally(case):
 
 
 def cases(path):
-    """pytest tells of a test twice when its end fails, too."""
+    """Group test cases by name: pytest reports a test twice if its teardown also fails."""
     found = {}
     for case in ElementTree.parse(path).iter("testcase"):
         found.setdefault(name(case), []).append(case)
@@ -70,7 +70,7 @@ def cases(path):
 
 
 def worst(group):
-    """(counts, case) of the one that failed, if one did."""
+    """Return (counts, case) for the case in the group with the most failures."""
     return max(((tally(case), case) for case in group), key=lambda each: each[0][1])
 
 
@@ -93,7 +93,7 @@ def main(first, again=None):
         counts, case = worst(group)
         if counts[1] > 0:
             repeated = worst(second[key])[0] if key in second else counts
-            tell("FLAKY" if repeated[1] == 0 else "FAIL", case)
+            report("FLAKY" if repeated[1] == 0 else "FAIL", case)
             counts = repeated
         totals = [total + count for total, count in zip(totals, counts)]
     print(*totals)

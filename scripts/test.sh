@@ -1,31 +1,32 @@
 #!/usr/bin/env bash
 # scripts/test.sh [all] [release|asan|tsan|fuzz|java]...   build and run the tests
 #
-#   release   the unit tests and, with real daemons and mounts, the end-to-end tests
-#   asan      the unit tests and some end-to-end tests under AddressSanitizer and
+#   release   unit tests, and end-to-end tests with real daemons and mounts
+#   asan      unit tests and some end-to-end tests under AddressSanitizer and
 #             UndefinedBehaviorSanitizer
-#   tsan      the same under ThreadSanitizer; the twenty longest programs of unit tests only with "all"
-#   fuzz      each fuzzer for FUZZ_SECONDS (default 5) over its corpus
+#   tsan      the same under ThreadSanitizer; the 20 slowest unit test programs run only with "all"
+#   fuzz      each fuzzer over its corpus, for FUZZ_SECONDS (default 5)
 #   java      the unmodified Alluxio 2.9.3 client and shell, and Hadoop's contract tests (fetched by
 #             Maven), against a node
 #
-# Without a kind: release, asan and tsan. With "all", also java, where Maven is installed, each fuzzer for 60 s,
-# every set of parameters of each end-to-end test, and under the sanitizers every such test with one set
-# in each. Installs what is missing (scripts/install-deps.sh) unless NO_INSTALL is set.
+# The default stages are release, asan and tsan. "all" adds java (if Maven is installed) and fuzz
+# (60 s per fuzzer). It also runs every end-to-end test with every parameter set, and under each
+# sanitizer with one parameter set. Missing packages are installed with scripts/install-deps.sh
+# unless NO_INSTALL is set.
 #
-# A test that fails is run once more, alone. What passes then counts as passed, and is listed as FLAKY
-# with its first output: it is to be mended all the same. Logs are in build/test, the outcome with
-# its commit in build/test/summary. The last line is "N passed, N failed"; the exit code is 0 only if
-# nothing failed.
+# A failed test is rerun once, in isolation. If it then passes, it counts as passed and is listed as
+# FLAKY with the output of its first run; it must still be fixed. Logs are in build/test, and
+# build/test/summary records the result and the commit. The last line of output is "N passed, N
+# failed". The exit code is 0 only if nothing failed.
 #
-# As root, nothing outlives the run or gets out of it, however it ends: no process, no mount, no file
-# in /tmp or /dev/shm, no setting.
+# When run as root, the tests are isolated. However the run ends, it leaves behind no process,
+# mount, changed setting, or file in /tmp or /dev/shm.
 set -u
 top=$(cd "$(dirname "$0")/.." && pwd)
 cd "$top" || exit 1
 logs=$top/build/test
 cores=$(nproc)
-# The interpreter of the distribution: python3-pytest and the others are its packages.
+# Use the system Python, because python3-pytest and the other modules are distribution packages.
 python=/usr/bin/python3
 
 die() {
@@ -35,14 +36,14 @@ die() {
 
 # ---------------------------------------------------------------- within a stage
 
-AGAIN_MAX=20 # when more have failed it is no accident, and would take too long
+AGAIN_MAX=20 # do not rerun more failures than this: they are not flaky, and it takes too long
 
 count() { # WHAT PASSED FAILED SKIPPED SECONDS
     printf '%-28s %5d passed, %d failed, %d skipped (%d s)\n' "$@" | tee -a "$logs/counts"
 }
 
-# Outcome of a JUnit file, and of that of the second run, if there was one: "passed failed skipped".
-# What failed is told on standard error, and named again at the very end.
+# Print "passed failed skipped" for a JUnit file, taking the rerun into account if there was one.
+# Failures are printed on standard error, and listed again at the end of the run.
 tally() { # FILE
     local code
     "$python" "$top/scripts/tally.py" "$1" "${1%.xml}-again.xml" 2>"$1.failed"
@@ -51,7 +52,7 @@ tally() { # FILE
     return $code
 }
 
-# Keeps what a long command says, and shows a line of it now and then: it is at work.
+# Save standard input to a log, and print one line every 20 s to show progress.
 follow() { # LOG
     local line next=$((SECONDS + 20))
     while IFS= read -r line; do
@@ -68,8 +69,8 @@ sanitizers() { # KIND
     export UBSAN_OPTIONS="print_stacktrace=1"
     export TSAN_OPTIONS="second_deadlock_stack=1:die_after_fork=0:suppressions='$top/tests/tsan.supp'"
     export LSAN_OPTIONS="suppressions='$top/tests/lsan.supp'"
-    export ALLUXD_SLOW=1       # the end-to-end tests wait longer
-    export ALLUXD_SANITIZED=$1 # and leave out what preloads a library, and most sets of parameters
+    export ALLUXD_SLOW=1       # end-to-end tests use longer timeouts
+    export ALLUXD_SANITIZED=$1 # they skip tests that preload a library, and most parameter sets
 }
 
 run_ctest() { # KIND LOG ARGS...
@@ -84,7 +85,7 @@ run_ctest() { # KIND LOG ARGS...
 unit() { # KIND
     local start=$SECONDS result which=()
     [ "$1" != tsan ] || [ -n "$all" ] || which=(--label-exclude long)
-    # More at a time than there are cores: many wait.
+    # Run more tests in parallel than there are cores, because many of them mostly wait.
     run_ctest "$1" "unit-$1" -j $((cores * 4)) "${which[@]}" ||
         run_ctest "$1" "unit-$1-again" -j 1 --rerun-failed
     result=$(tally "$logs/unit-$1.xml") || result='0 1 0'
@@ -95,7 +96,7 @@ unit() { # KIND
 run_pytest() { # KIND LOG ARGS...
     local kind=$1 log=$logs/$2
     shift 2
-    # Ended by an interrupt before the stage is, it still says what has failed.
+    # Interrupt pytest shortly before the stage times out, so that it still reports its failures.
     ALLUXD_BIN=$top/build/$kind/bin timeout --foreground -s INT -k 15 $((stage_limit - SECONDS - 20)) \
         "$python" -m pytest -v -ra --tb=native -p no:cacheprovider --timeout 300 \
         --junitxml "$log.xml" "$@" 2>&1 | follow "$log.out"
@@ -115,28 +116,30 @@ py() { # KIND WHAT ARGS...
     0 | 1 | 5) ;; # all passed, some failed, none collected
     *)
         tail -n 20 "$logs/$what-$kind.out"
-        count "$kind: $what did not end well" 0 1 0 $((SECONDS - start))
+        count "$kind: $what ended abnormally" 0 1 0 $((SECONDS - start))
         ;;
     esac
     # shellcheck disable=SC2086 # three numbers
     count "$kind: $what tests" $result $((SECONDS - start))
 }
 
-# Each test has a node of its own and waits for it: less so under a sanitizer.
+# Run the end-to-end tests. Each test has its own node and mostly waits for it, so many can run in
+# parallel; fewer can under a sanitizer.
 e2e() { # KIND
     local kind=$1 at_once=$((cores * 3)) which=()
     [ "$kind" = release ] && at_once=$((cores * 6))
     [ "$kind" = release ] || [ -n "$all" ] || which=(-m sanitized)
-    [ -n "$all" ] || export ALLUXD_FEWER=yes # sets of parameters: see conftest.py
+    [ -n "$all" ] || export ALLUXD_FEWER=yes # fewer parameter sets: see conftest.py
     py "$kind" e2e tests/e2e -n $at_once --dist loadgroup "${which[@]}"
 }
 
-# All kinds, one after the other, while the tests of those before run: these mostly wait.
+# Run all builds in sequence. They overlap with the tests of earlier stages, which mostly wait.
 builds() {
     local kind start
-    # Where sessions have equal parts of the processors, that of a process counts within its own alone.
+    # With autogroup scheduling, a nice value applies only within its session, so lower the priority
+    # of the whole session.
     { echo 10 >/proc/self/autogroup; } 2>/dev/null
-    # Each of the processes that run the tests would compile them all.
+    # Compile the test modules once here; otherwise every pytest worker would compile them all.
     "$python" -m pytest --collect-only -q -p no:cacheprovider tests/e2e >"$logs/python.out" 2>&1 &
     for kind in $to_build; do
         start=$SECONDS
@@ -189,20 +192,22 @@ stage() { # KIND
     fuzz) fuzz ;;
     java) py release java tests/java ;;
     esac
-    true # what failed is counted
+    true # failures are reported through the counts
 }
 
 # ---------------------------------------------------------------- the run
 
-# A stage has signals as a terminal gives them and, where this user may make them, namespaces: when
-# their first process ends, so do all others, and what they mounted is gone.
+# Each stage runs with default signal handling and, if the user may create them, in its own mount
+# and PID namespaces. When the namespace's first process exits, all its processes and mounts go
+# away.
 apart=(setsid env --default-signal=INT,QUIT)
 contained=(unshare --mount --pid --fork --kill-child --mount-proc)
 if "${contained[@]}" true 2>/dev/null; then apart+=("${contained[@]}"); else contained=(); fi
 
-# Its /tmp is $scratch outside, and under a sanitizer in memory: there it is no disk that is tested.
-# Paths of sockets below /tmp are short, as they must be.
-own_folders() { # KIND
+# Give the stage a private /tmp and /dev/shm. Its /tmp is $scratch on the host, or a tmpfs under a
+# sanitizer, where disk behaviour is not under test. Mounting over /tmp keeps socket paths short
+# enough.
+mount_private_dirs() { # KIND
     local tree=$scratch${top#/tmp}
     case $1 in asan | tsan) mount -t tmpfs -o mode=1777 tmpfs "$scratch" || return ;; esac
     case $top in /tmp/*) mkdir -p "$tree" && mount --rbind "$top" "$tree" || return ;; esac
@@ -211,7 +216,7 @@ own_folders() { # KIND
 
 if [ "${1:-}" = --stage ]; then
     export TMPDIR=/tmp PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$logs/python
-    [ -z "$scratch" ] || own_folders "$2" || die 'cannot mount over /tmp and /dev/shm'
+    [ -z "$scratch" ] || mount_private_dirs "$2" || die 'cannot mount over /tmp and /dev/shm'
     stage "$2"
     exit
 fi
@@ -224,7 +229,7 @@ for kind; do
     case $kind in
     release | asan | tsan | fuzz | java) ;;
     -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;
-    *) die "no kind \"$kind\": release, asan, tsan, fuzz or java, or all before them" ;;
+    *) die "unknown stage \"$kind\": expected [all] release, asan, tsan, fuzz or java" ;;
     esac
 done
 if [ $# -eq 0 ]; then
@@ -232,7 +237,7 @@ if [ $# -eq 0 ]; then
     if [ -n "$all" ] && command -v mvn >/dev/null; then
         set -- "$@" java
     elif [ -n "$all" ]; then
-        echo 'Leaving out java: no Maven (scripts/install-deps.sh java)'
+        echo 'Skipping java: Maven not found (run scripts/install-deps.sh java)'
     fi
 fi
 if [ -z "${NO_INSTALL:-}" ]; then
@@ -242,21 +247,22 @@ rm -rf "$logs"
 mkdir -p "$logs" || exit 1
 
 export FUZZ_SECONDS=${FUZZ_SECONDS:-$([ -n "$all" ] && echo 60 || echo 5)}
-# Seconds for each stage. The three default stages, with installing, stay below 85 minutes.
+# Time limit of each stage, in seconds. The three default stages and the installation together stay
+# below 85 minutes.
 declare -A limit=([release]=1800 [asan]=1300 [tsan]=1500 [fuzz]=$((300 + 3 * FUZZ_SECONDS)) [java]=1000)
-export scratch='' # what a stage finds as /tmp
+export scratch='' # the directory that a stage sees as /tmp
 job=
 builder=
 
-end_stage() { # PID, or nothing
+end_stage() { # [PID]
     [ -n "$1" ] || return
     {
-        pkill -KILL -P "$1" # the first of its namespace
+        pkill -KILL -P "$1" # the first process of the stage's PID namespace
         pkill -KILL -s "$1"
         wait "$1"
     } 2>/dev/null
 }
-uring=/sys/module/fuse/parameters/enable_uring # a test switches it
+uring=/sys/module/fuse/parameters/enable_uring # a test changes this setting
 had_uring=$(cat "$uring" 2>/dev/null)
 clean() {
     trap '' INT TERM HUP
@@ -273,13 +279,13 @@ trap 'echo "Interrupted"; exit 130' INT TERM HUP
 run_stage() { # KIND
     local end=$((SECONDS + limit[$1])) command=("${apart[@]}")
     export stage_limit=${limit[$1]}
-    # ThreadSanitizer maps its shadow at fixed addresses, which random ones may be in the way of.
+    # Disable ASLR: random mappings can collide with ThreadSanitizer's fixed shadow memory.
     if [ "$1" = tsan ] && setarch -R true 2>/dev/null; then command+=(setarch -R); fi
     "${command[@]}" "$top/scripts/test.sh" --stage "$1" </dev/null &
     job=$!
     while kill -0 "$job" 2>/dev/null; do
         if [ $SECONDS -ge $end ]; then
-            echo "$1 was ended after ${limit[$1]} s"
+            echo "$1 timed out after ${limit[$1]} s"
             end_stage "$job"
             job=
             return 1
@@ -289,7 +295,7 @@ run_stage() { # KIND
     wait "$job" && job=
 }
 
-# Waits for a build. False: it has failed.
+# Wait for a build to finish. Return false if it failed.
 built() { # KIND
     local log=$logs/build-$1 end=$((SECONDS + limit[$1])) code took
     while [ ! -e "$log.rc" ] && kill -0 "$builder" 2>/dev/null && [ $SECONDS -lt $end ]; do sleep 0.2; done
@@ -304,7 +310,7 @@ built() { # KIND
 
 export to_build=
 for kind; do
-    kind=${kind/java/release} # which it tests
+    kind=${kind/java/release} # the java stage tests the release build
     [[ " $to_build " = *" $kind "* ]] || to_build+=" $kind"
 done
 nice "${apart[@]}" "$top/scripts/test.sh" --stage builds </dev/null &
@@ -312,7 +318,7 @@ builder=$!
 for kind; do
     echo "== $kind"
     built "${kind/java/release}" || continue
-    run_stage "$kind" || count "$kind: did not come to its end" 0 1 0 0
+    run_stage "$kind" || count "$kind: did not complete" 0 1 0 0
 done
 end_stage "$builder"
 builder=
@@ -329,7 +335,7 @@ failed=$(sum failed)
 {
     awk '/^FAIL /{flaky = 0} /^FLAKY /{flaky = 1} flaky' "$logs"/*.failed
     grep -hs '^FAIL ' "$logs"/*.failed
-    [ "$(sum skipped)" -eq 0 ] || echo "$(sum skipped) skipped: the reasons are in build/test"
+    [ "$(sum skipped)" -eq 0 ] || echo "$(sum skipped) skipped: see build/test for the reasons"
     echo "$(sum passed) passed, $failed failed"
 } 2>/dev/null | tee -a "$logs/summary"
 [ "$failed" -eq 0 ]

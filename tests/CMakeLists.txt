@@ -1,13 +1,15 @@
 include_directories(${CMAKE_CURRENT_SOURCE_DIR}) # effort.h
-# What tests do themselves is little. To optimise it was a third of a build.
+# Test code does little work itself, and optimising it took a third of the build time.
 add_compile_options(-O0)
 
-# tests/unit/<folder>/test_<module>.c: one cmocka program for each, of the folder in src/ that it
-# tests, linked with that folder's library (and what it needs). What several of them share lies
-# in the library's folder. tests/fuzz/fuzz_<decoder>.c: libFuzzer programs, linked with what
-# their first line names, a comment "// libs: alx_x alx_y".
+# Each tests/unit/<dir>/test_<module>.c is one cmocka program. It tests the same directory in src/
+# and links with that directory's library and its dependencies. Shared test helpers are in the
+# library's directory under tests/unit.
+#
+# Each tests/fuzz/fuzz_<decoder>.c is one libFuzzer program. It links with the libraries named in
+# its first line, a comment of the form "// libs: alx_x alx_y".
 file(GLOB_RECURSE unit_tests CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/*/test_*.c)
-if(ALLUXD_SANITIZE STREQUAL "thread") # these compute for long, on one thread
+if(ALLUXD_SANITIZE STREQUAL "thread") # skip slow, single-threaded tests
     list(FILTER unit_tests EXCLUDE REGEX "/test_(block_locations|delegations|epochs|namespace_replay)\\.c$")
 endif()
 foreach(source ${unit_tests})
@@ -27,7 +29,8 @@ foreach(source ${unit_tests})
     endif()
 endforeach()
 
-# tests/sim/test_<what>.c: clusters in one thread and in simulated time, over the other files there.
+# Each tests/sim/test_<name>.c runs clusters in a single thread and in simulated time. The other
+# files in tests/sim implement the simulator.
 if(TARGET alx_master AND NOT ALLUXD_SANITIZE STREQUAL "thread")
     file(GLOB simulation CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.c)
     set(simulated ${simulation})
@@ -48,7 +51,7 @@ endif()
 
 if(ALLUXD_FUZZ)
     add_custom_target(fuzzers)
-    # Of master and worker they need little: only that is compiled for them.
+    # The fuzzers need only a small part of the master and the worker, so compile only that.
     set(master ${PROJECT_SOURCE_DIR}/src/master)
     file(GLOB decoders CONFIGURE_DEPENDS ${master}/metastore/*.c ${master}/namespace/*.c ${master}/journal/disk/*.c)
     add_library(alx_decoders STATIC ${decoders} ${PROJECT_SOURCE_DIR}/src/worker/store/record.c)
@@ -69,7 +72,7 @@ if(ALLUXD_FUZZ)
     endforeach()
 endif()
 
-# The layout of the sources, where the version of clang-format is that it was made with.
+# Check source formatting if clang-format 14, the version used to format the sources, is installed.
 find_program(CLANG_FORMAT clang-format-14)
 file(GLOB_RECURSE formatted CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/*.[ch]
     ${CMAKE_SOURCE_DIR}/tests/*.[ch])
@@ -77,47 +80,47 @@ if(CLANG_FORMAT AND NOT ALLUXD_SANITIZE)
     add_test(NAME format COMMAND ${CLANG_FORMAT} --dry-run -Werror ${formatted})
 endif()
 
-# The wire contract against the table of Alluxio 2.9.3's descriptors. The distribution's own
-# interpreter, since python3-protobuf is one of its packages.
+# Check the .proto files against the table of Alluxio 2.9.3's descriptors. Use the system Python,
+# because python3-protobuf is a distribution package.
 find_program(SYSTEM_PYTHON3 python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
 if(NOT ALLUXD_SANITIZE)
     add_test(NAME proto/check_protos
         COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/proto/test_check_protos.py)
 endif()
 
-# A client of our gRPC for tests/e2e/test_grpc_client.py.
+# A gRPC client for tests/e2e/test_grpc_client.py.
 add_executable(rpc_probe_client e2e/rpc_probe_client.c)
 target_link_libraries(rpc_probe_client PRIVATE alx_rpc)
 set_target_properties(rpc_probe_client PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 
-# A server of our gRPC for tests/e2e/test_grpc_server.py.
+# A gRPC server for tests/e2e/test_grpc_server.py.
 add_executable(rpc_echo_server e2e/rpc_echo_server.c)
 target_link_libraries(rpc_echo_server PRIVATE alx_rpc)
 set_target_properties(rpc_echo_server PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 
-# Includes point down, never up or across.
+# Check that each layer includes only lower layers.
 add_test(NAME layers COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/layers.py
     ${PROJECT_SOURCE_DIR})
 
-# The faults of tests/checker/plant can still be planted.
+# Check that the fault-injection patches of tests/checker/plant still apply.
 add_test(NAME planted COMMAND sh -c "git apply --check tests/checker/planted/*.patch"
     WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 
-# Each property is read, or there is a reason why setting it changes nothing.
+# Check that each property is either read or listed as having no effect.
 add_test(NAME properties COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/properties.py
     ${PROJECT_SOURCE_DIR})
 
-# The generated pages of the manual match the sources.
+# Check that the generated pages of the manual match the sources.
 add_test(NAME reference COMMAND ${SYSTEM_PYTHON3} ${PROJECT_SOURCE_DIR}/scripts/gen-reference.py
     --check)
 
-# Each command is documented, and has the options that it says it has.
+# Check that each command is documented and has the options that its usage lists.
 if(NOT ALLUXD_SANITIZE)
     add_test(NAME commands COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/commands.py $<TARGET_FILE:alluxio>
         ${PROJECT_SOURCE_DIR})
 endif()
 
-# A master and a worker in the test's own process, for the client library and the mount.
+# An in-process fake master and worker, for tests of the client library and the mount.
 if(TARGET alx_client AND TARGET alx_fuse)
     file(GLOB fakes CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/fake/*.c)
     add_library(alx_fake STATIC ${fakes})
@@ -133,7 +136,7 @@ if(TARGET alx_client AND TARGET alx_fuse)
     endforeach()
 endif()
 
-# Those that take longest begin first, so that the others run beside them.
+# Start the slowest tests first, so that the others run in parallel with them.
 foreach(slow client/test_data client/test_namespace client/test_spill fuse/test_mount master/test_copy_job
         master/test_far_disk master/test_fs_store master/test_journal master/test_journal_alone
         master/test_journal_cluster master/test_journal_copy master/test_metastore master/test_metastore_rocks

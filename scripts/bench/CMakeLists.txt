@@ -1,4 +1,4 @@
-# Benchmark programs; built with everything, installed nowhere.
+# Benchmark programs. They are built by default but not installed.
 function(alx_bench name source)
     add_executable(${name} ${source})
     target_link_libraries(${name} PRIVATE ${ARGN})

@@ -1,10 +1,15 @@
 #!/usr/bin/python3
-"""appends.py DIR [MIB]...: append 100 bytes to a file of each size (1, 64 and 1,024 MiB) in DIR, 41
-times, and print the milliseconds from open(2) to the end of close(2): the shortest, the median and
-the longest. Beside it, in turn: the same with fdatasync(2) to a file in the working directory.
+"""appends.py DIR [MIB]...: measure the latency of small appends.
 
-An append wakes some twenty threads, one after the other. On a virtual machine each may wait until the host gives a
-sleeping processor back. So the last figure says how much of the time in which a processor was wanted the host kept it."""
+For each size (default 1, 64 and 1,024 MiB), creates a file in DIR and appends 100 bytes to it 41
+times. Prints the minimum, median and maximum time from open(2) to the end of close(2), in
+milliseconds. As a baseline, each append alternates with an append and fdatasync(2) to a file in the
+working directory.
+
+An append wakes about twenty threads in sequence. On a virtual machine, each may have to wait for
+the host to schedule an idle CPU. The last value therefore shows steal time, as a share of the time
+in which a CPU was needed.
+"""
 
 import os
 import sys
@@ -27,7 +32,7 @@ def append(path, syncs):
 
 
 def ticks():
-    """Those in which a processor was wanted, and those of them that the host has stolen."""
+    """Return the non-idle CPU ticks, and how many of them were stolen by the host."""
     with open("/proc/stat", encoding="ascii") as file:
         user, nice, system, _, _, irq, soft_irq, stolen = map(int, file.readline().split()[1:9])
     return user + nice + system + irq + soft_irq + stolen, stolen
@@ -42,7 +47,7 @@ def measure(path, mib):
     with open(path, "wb") as file:
         for _ in range(mib):
             file.write(piece)
-    time.sleep(mib / 100)  # it is being persisted
+    time.sleep(mib / 100)  # wait for the file to be persisted
     os.sync()
     before = ticks()
     with tempfile.NamedTemporaryFile(dir=".") as local:

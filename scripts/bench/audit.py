@@ -1,9 +1,11 @@
 #!/usr/bin/python3
-"""What the audit log costs the master, as a table.
+"""Measure the overhead of the audit log on the master, and print a table.
 
-Two clients with 256 calls under way keep one master busy all the time. Its audit log is switched on and off meanwhile,
-and the calls are counted for 0.2 s each time, from when the lines of before are written. A round is off, on, on, off; a ratio
-is the median of the rounds' ratios. They are short and many, since the speed of a machine varies by more than what is looked for."""
+Two clients with 256 calls in flight saturate one master while its audit log is switched on and off.
+After each switch, the benchmark waits for pending log lines to be written and then counts calls for
+0.2 s. A round is off, on, on, off. Each ratio is the median of the per-round ratios. There are many
+short rounds, because machine speed varies by more than the effect being measured.
+"""
 
 import argparse
 import re
@@ -31,7 +33,7 @@ def stress(node, operation, *more):
 
 
 def counted(node, name):
-    """The time, the counter, and the master's processor time."""
+    """Return the current time, the counter's value and the master's CPU time."""
     with socket.create_connection(("127.0.0.1", node.web_port)) as web:
         web.sendall(b"GET /metrics/prometheus/ HTTP/1.0\r\n\r\n")
         page = web.makefile("rb").read()
@@ -39,7 +41,7 @@ def counted(node, name):
 
 
 def measure(node, channel, operation, on):
-    """Calls a second, and processor time for each."""
+    """Return calls per second and CPU time per call."""
     channel.call("MetaMasterConfigurationService", "UpdateConfiguration",
                  properties={"alluxio.master.audit.logging.enabled": str(on).lower()})
     time.sleep(SETTLE_S)
@@ -50,11 +52,12 @@ def measure(node, channel, operation, on):
 
 
 def print_row(operation, rounds):
-    ratios, dearer = (sorted((b[i] + c[i]) / (a[i] + d[i]) for a, b, c, d in rounds if a[0] + d[0] > 0) for i in (0, 1))
+    ratios, cpu_ratios = (sorted((b[i] + c[i]) / (a[i] + d[i]) for a, b, c, d in rounds if a[0] + d[0] > 0) for i in (0, 1))
     rate, spent = (statistics.median(each[0][i] for each in rounds) for i in (0, 1))
-    outside = max(0, int(len(ratios) / 2 - 0.98 * len(ratios) ** 0.5))  # as the sign test has it
+    # Sign test confidence interval.
+    outside = max(0, int(len(ratios) / 2 - 0.98 * len(ratios) ** 0.5))
     print(f"| {operation} | {rate:,.0f} | {statistics.median(ratios):.3f} | {ratios[outside]:.3f} and {ratios[-1 - outside]:.3f} "
-          f"| {spent * 1e6:.1f} us | {statistics.median(dearer):.3f} |", flush=True)
+          f"| {spent * 1e6:.1f} us | {statistics.median(cpu_ratios):.3f} |", flush=True)
 
 
 def run(node, operation, count):
@@ -62,13 +65,13 @@ def run(node, operation, count):
     node.start_master()
     channel = Channel(node.master_address, "root")
     if operation != "CreateFile" and stress(node, "CreateFile", "--stop-count", "20000").wait() != 0:
-        sys.exit("the files could not be made")
+        sys.exit("cannot create the files")
     clients = stress(node, operation, "--warmup", "0s", "--duration", "1h")
     try:
         time.sleep(2)
         rounds = [[measure(node, channel, operation, on) for on in (False, True, True, False)] for _ in range(count)]
         if clients.poll() is not None or counted(node, b"Master_AuditLogEntriesLost")[1] > 0:
-            sys.exit("the clients have ended, or lines were lost")
+            sys.exit("the clients exited, or audit log lines were lost")
     finally:
         clients.kill()
     if (node.work / "logs/master_audit.log").stat().st_size == 0:
@@ -78,12 +81,12 @@ def run(node, operation, count):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=600, help="each takes 1.3 s (%(default)s)")
-    parser.add_argument("--operation", choices=COUNTERS, help="only this one")
+    parser.add_argument("--rounds", type=int, default=600, help="1.3 s each (default %(default)s)")
+    parser.add_argument("--operation", choices=COUNTERS, help="measure only this operation")
     options = parser.parse_args()
     if options.rounds < 1:
-        parser.error("--rounds: one at least")
-    print("| operation | without, a second | ratio with the log | 95 % sure between | processor time of the master | ratio |\n"
+        parser.error("--rounds must be at least 1")
+    print("| operation | calls/s without log | ratio with log | 95 % interval | master CPU time | ratio |\n"
           "|---|---|---|---|---|---|")
     for operation in [options.operation] if options.operation else COUNTERS:
         with tempfile.TemporaryDirectory(prefix="alluxd-audit-", dir="/var/tmp") as folder:

@@ -1,9 +1,12 @@
 #!/usr/bin/python3
-"""before_after.py BEFORE AFTER [ROUNDS]: has anything become slower on a mount? BEFORE and AFTER are folders of programs.
+"""before_after.py BEFORE AFTER [ROUNDS]: compare the mount performance of two builds.
 
-Both run at once, each a node with a mount and default settings, and do the same in turn: ROUNDS (41) short ones, since the speed of a
-machine varies by more than what is looked for. One thread. Journal and store are in /var/tmp, the tier in /dev/shm. A ratio is the
-median of the rounds' ratios. Needs root."""
+BEFORE and AFTER are directories of binaries. Each runs a node with a mount and default settings,
+and one thread runs the same workloads on them alternately. There are ROUNDS (default 41) short
+rounds, because machine speed varies by more than the effect being measured. The journal and the UFS
+are in /var/tmp, and the tier is in /dev/shm. Each ratio is the median of the per-round ratios.
+Requires root.
+"""
 
 import mmap
 import os
@@ -53,7 +56,7 @@ def read_in_order(point, _):
     return LARGE_MIB
 
 
-def read_anywhere(point, _):
+def read_random(point, _):
     file, page = os.open(point / "large", os.O_RDONLY), memoryview(memory)[:4096]
     for _ in range(20000):
         os.preadv(file, [page], random.randrange(LARGE_MIB << 8) << 12)
@@ -62,7 +65,7 @@ def read_anywhere(point, _):
 
 
 WORK = {"cached files of 12 KiB": reader_of("12"), "cached files of 110 KiB": reader_of("110"),
-        "a cached file in order, MiB": read_in_order, "4 KiB of it, anywhere": read_anywhere, "new empty files": create}
+        "sequential read, MiB": read_in_order, "random 4 KiB reads": read_random, "new empty files": create}
 
 
 def start(stack, programs):
@@ -85,7 +88,7 @@ def rate(work, point, turn):
     took = time.monotonic() - begin
     stored = point.parent / "ufs" / f"new{turn}"
     while work is create and not (stored.exists() and len(os.listdir(stored)) >= count):
-        time.sleep(0.02)  # neither is to persist while the other is timed
+        time.sleep(0.02)  # finish persisting before the other build is timed
     return count / took
 
 
@@ -96,8 +99,8 @@ def main():
     with ExitStack() as stack:
         points = [start(stack, programs) for programs in sys.argv[1:3]]
         os.sync()
-        time.sleep(3)  # what has just changed is read in another way
-        print("| a second | before | after | ratio | 95 % sure between |\n|---|---|---|---|---|")
+        time.sleep(3)  # recently modified files use a different read path
+        print("| per second | before | after | ratio | 95 % interval |\n|---|---|---|---|---|")
         for name, work in WORK.items():
             rates = [[], []]
             for turn in range(rounds + 1):
@@ -105,7 +108,8 @@ def main():
                     rates[side].append(rate(work, points[side], turn))
             before, after = (side[1:] for side in rates)  # the first round fills the cache
             ratios = sorted(new / old for old, new in zip(before, after))
-            outside = max(0, int(rounds / 2 - 0.98 * rounds ** 0.5))  # as the sign test has it
+            # Sign test confidence interval.
+            outside = max(0, int(rounds / 2 - 0.98 * rounds ** 0.5))
             print(f"| {name} | {statistics.median(before):,.0f} | {statistics.median(after):,.0f} "
                   f"| {statistics.median(ratios):.2f} | {ratios[outside]:.2f} and {ratios[-1 - outside]:.2f} |", flush=True)
 

@@ -1,15 +1,17 @@
 #!/usr/bin/python3
-"""catch_up.py [-s] [CHANGES [IN_FLIGHT...]]: what a master that catches up costs the others.
+"""catch_up.py [-s] [CHANGES [IN_FLIGHT...]]: measure how a master's catch-up affects throughput.
 
-Three masters take changes without a pause, IN_FLIGHT (16 256) at a time. One standby is killed, misses
-CHANGES (1,000,000) and comes back; the other loses its disk and comes back with an empty one. Prints for
-each how long it took until it had all that the leader has, and the changes per second meanwhile beside
-those before, without it, and after, with all three. The one that comes back has a processor of its own, as
-it would on another machine; the others and the load share the rest. All journals are in memory (/dev/shm):
-on a virtual machine, a busy processor alone can halve what the disk does for the others. With -s all share
-all processors and the disk.
+Three masters process a continuous load with IN_FLIGHT changes in flight (default 16, then 256). One
+standby is killed, misses CHANGES changes (default 1,000,000) and restarts. The other restarts with
+an empty disk. For each, prints the time to catch up with the leader, and the changes per second
+before (two masters), during and after (three masters) the catch-up.
 
-ALLUXD_BIN is the folder of the binaries, as for the end-to-end tests."""
+The restarted master gets a dedicated CPU, as it would on another machine; the other masters and the
+load share the rest. All journals are in /dev/shm, because on a virtual machine a busy CPU alone can
+halve disk throughput. With -s, all processes share all CPUs and the disk.
+
+ALLUXD_BIN is the directory of the binaries, as in the end-to-end tests.
+"""
 
 import os
 import shutil
@@ -27,13 +29,13 @@ from masters import Masters  # noqa: E402
 
 AT_REST_S = 20
 LOAD_MAX = 100_000_000
-CAUGHT_UP = 1_000  # changes: what may be on its way, at this load
+CAUGHT_UP = 1_000  # lag, in changes, that in-flight changes account for at this load
 DEADLINE_S = 600
 PROCESSORS = sorted(os.sched_getaffinity(0))
 
 
 class Load:
-    """Makes directories without a pause, which is one change for each, while the context lasts."""
+    """A context manager that creates directories continuously. Each is one journal change."""
 
     folders = 0
 
@@ -51,7 +53,7 @@ class Load:
 
     def __exit__(self, *_):
         if self.process.poll() is not None:
-            sys.exit("catch_up: the load has ended")
+            sys.exit("catch_up: the load generator exited")
         self.process.kill()
         self.process.communicate()
 
@@ -62,7 +64,7 @@ class Load:
 
 
 def paths(master):
-    """How many the master has by now. 0: it does not answer yet."""
+    """Return the master's path count, or 0 if it is not responding yet."""
     try:
         with urllib.request.urlopen(f"http://127.0.0.1:{master.web_port}/metrics/prometheus/",
                                     timeout=5) as answer:
@@ -75,7 +77,7 @@ def paths(master):
 
 
 def start_apart(master, share):
-    """On the last processor, which nobody else has; see main()."""
+    """Start the master on the last CPU, which main() reserves for it, unless @share is set."""
     if not share:
         os.sched_setaffinity(0, {PROCESSORS[-1]})
     master.start_master(wait=False)
@@ -84,11 +86,11 @@ def start_apart(master, share):
 
 
 def rate_until(leader, over):
-    """Changes a second until @over(), and how long that took."""
+    """Return the changes per second until @over() is true, and the elapsed time."""
     first, began = paths(leader), time.monotonic()
     while not over():
         if time.monotonic() - began > DEADLINE_S:
-            sys.exit("catch_up: it does not catch up")
+            sys.exit("catch_up: timed out waiting for the standby to catch up")
         time.sleep(0.05)
     seconds = time.monotonic() - began
     return (paths(leader) - first) / seconds, seconds
@@ -97,27 +99,27 @@ def rate_until(leader, over):
 def measure(masters, flight, missed, share):
     leader = masters.wait_for_leader()
 
-    def is_level(standby):
+    def has_caught_up(standby):
         return paths(leader) - paths(standby) < CAUGHT_UP
 
-    def come_back(what, standby):
+    def measure_restart(what, standby):
         with Load(masters, flight):
             end = time.monotonic() + AT_REST_S
             before, _ = rate_until(leader, lambda: time.monotonic() > end)
             start_apart(standby, share)
-            rate, seconds = rate_until(leader, lambda: is_level(standby))
+            rate, seconds = rate_until(leader, lambda: has_caught_up(standby))
             end = time.monotonic() + AT_REST_S
             after, _ = rate_until(leader, lambda: time.monotonic() > end)
         print(f"| {flight} | {what} | {seconds:.1f} s | {before:,.0f} | {rate:,.0f} | {after:,.0f} | "
               f"{rate / before:.2f} | {rate / after:.2f} |", flush=True)
 
-    away, emptied = masters.standbys()
-    away.master.kill()
+    lagging, emptied = masters.standbys()
+    lagging.master.kill()
     Load(masters, 256, missed).wait()
-    come_back(f"was away for {missed:,} changes", away)
+    measure_restart(f"missed {missed:,} changes", lagging)
     emptied.master.kill()
     emptied.format_master()
-    come_back(f"has an empty disk, for {paths(leader):,} files", emptied)
+    measure_restart(f"lost its disk ({paths(leader):,} files)", emptied)
 
 
 def main():
@@ -127,7 +129,7 @@ def main():
         sys.exit(__doc__)
     if not share:
         if len(PROCESSORS) < 2:
-            sys.exit("catch_up: one processor is not enough: use -s")
+            sys.exit("catch_up: at least two CPUs are required, or use -s")
         os.sched_setaffinity(0, PROCESSORS[:-1])
     missed = int(numbers[0]) if numbers else 1_000_000
     folder = Path(tempfile.mkdtemp(prefix="alluxd-catch-up-", dir="/var/tmp" if share else "/dev/shm"))
@@ -137,8 +139,8 @@ def main():
         nodes.append(Node(folder / str(len(nodes)), properties, host))
         return nodes[-1]
 
-    print("| in flight | a master that | caught up after | changes/s without it | meanwhile | with all three | "
-          "ratio to without | to all three |")
+    print("| in flight | standby | catch-up time | changes/s before | during | after | "
+          "during / before | during / after |")
     print("|---|---|---|---|---|---|---|---|")
     try:
         masters = Masters(make_node).start(worker=False)

@@ -1,12 +1,16 @@
 #!/usr/bin/python3
-"""epochs.py [--files N] [--bytes N] [--epochs N] [--workers N] [--shares 10,25,...] [--policies auto,epoch,s3fifo,lru,lrfu]
+"""epochs.py [--files N] [--bytes N] [--epochs N] [--workers N] [--shares 10,25,...]
+          [--policies auto,epoch,s3fifo,lru,lrfu]
 
-Reads a dataset once an epoch, each time in another order, from workers which together have room for a share of it
-only. Prints the part of the files that came from a cache, epoch by epoch, and how many a second were read in the first
-epoch and in the last. Each worker has a mount of its own beside it, as on a host of its own, and the files of an epoch
-are dealt out to them. Each has listed the dataset before. What the kernel caches is dropped.
+Reads a dataset once per epoch, each time in a different order, from workers whose combined cache
+holds only a share of it. Prints the hit ratio of each epoch, and the files per second in the first
+and last epoch. Each worker has its own local mount, as if on a separate host, and the files of an
+epoch are distributed across the mounts. Each mount lists the dataset first. Files are dropped from
+the kernel's page cache after reading.
 
-Nodes of its own on loopback, below /dev/shm. Needs root and a release build. A row takes a minute."""
+Starts its own nodes on loopback, under /dev/shm. Requires root and a release build. Each row takes
+a minute.
+"""
 
 import argparse
 import json
@@ -35,7 +39,7 @@ def make_dataset(folder, files, file_bytes):
 
 
 class Host:
-    """A worker and a mount; the first one has the master, too."""
+    """A worker and a mount. The first host also runs the master."""
 
     def __init__(self, home, number, store, quota):
         self.name = f"127.0.0.{number + 1}"
@@ -95,7 +99,7 @@ def measure(store, arguments, share, policy):
         for host in hosts:
             host.run("alluxio-start.sh", "worker")
             host.run("alluxio-fuse", "mount", "-o", "no_protect", f"{host.root}/mount", "/")
-            for _ in os.walk(f"{host.root}/mount"):  # as each loader does
+            for _ in os.walk(f"{host.root}/mount"):  # list the dataset, as a data loader does
                 pass
         return [read_epoch(hosts, arguments.files, arguments.bytes, seed) for seed in range(arguments.epochs)]
     finally:
@@ -109,13 +113,13 @@ def measure(store, arguments, share, policy):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--files", type=int, default=20000)
-    parser.add_argument("--bytes", type=int, default=48 << 10, help="of each file")
+    parser.add_argument("--bytes", type=int, default=48 << 10, help="size of each file")
     parser.add_argument("--epochs", type=int, default=5)
     parser.add_argument("--workers", type=int, default=1)
     parser.add_argument("--shares", default="10,25,50,75,90")
-    parser.add_argument("--policies", default="auto,lru", help="as alluxd.worker.cache.policy; auto: nothing is set")
+    parser.add_argument("--policies", default="auto,lru", help="values of alluxd.worker.cache.policy; auto leaves it unset")
     arguments = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # the nodes are stopped then, too
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # stop the nodes on SIGTERM too
     store = tempfile.mkdtemp(prefix="alluxd-dataset.", dir="/dev/shm")
     try:
         make_dataset(store, arguments.files, arguments.bytes)

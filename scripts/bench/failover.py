@@ -1,11 +1,13 @@
 #!/usr/bin/python3
-"""failover.py KILLS [FILE]: kill -9 of the leader of three masters, so many times, under 50 writers.
+"""failover.py KILLS [FILE]: measure failover time with three masters and 50 writers.
 
-Prints how long each time nothing was acknowledged, as a histogram with the median and the worst, and
-checks that all that was acknowledged is there. With FILE the pauses are added to it, one a line, and all
-of it is shown: so many kills may be made in several runs. FILE.svg gets the same picture.
+Kills the leader with SIGKILL, KILLS times. Prints a histogram of the pauses in which no change was
+acknowledged, with the median and the maximum, and verifies that no acknowledged change was lost.
+With FILE, appends the pauses to it, one per line, and reports on the whole file, so that results
+accumulate over several runs. The histogram is then also written to FILE.svg.
 
-ALLUXD_BIN is the folder of the binaries, as for the end-to-end tests."""
+ALLUXD_BIN is the directory of the binaries, as in the end-to-end tests.
+"""
 
 import collections
 import shutil
@@ -39,7 +41,7 @@ def measure(kills):
             for _ in range(kills):
                 time.sleep(0.5)
                 pauses.append(masters.kill_leader(writers))
-        print(f"{writers.check()} changes were acknowledged, and all are there")
+        print(f"{writers.check()} changes were acknowledged, and none was lost")
     finally:
         for node in nodes:
             node.close()
@@ -48,13 +50,13 @@ def measure(kills):
 
 
 def histogram(pauses):
-    """[(from, to, how many)], in steps."""
+    """Return [(from, to, count)] for buckets of STEP_S seconds."""
     counts = collections.Counter(int(pause / STEP_S) for pause in pauses)
     return [(step * STEP_S, (step + 1) * STEP_S, counts[step]) for step in range(max(counts) + 1)]
 
 
 def draw(pauses, title):
-    """An SVG of it: bars, their scale below."""
+    """Return the histogram as an SVG bar chart."""
     bars = histogram(pauses)
     height = 200 / max(count for _, _, count in bars)
     parts = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{60 * len(bars) + 40}" height="270" '

@@ -1,15 +1,19 @@
 #!/usr/bin/python3
-"""full_tiers.py [-r ROUNDS] [--seconds N]: how long a cached file takes while the tiers of its worker are full and changing.
+"""full_tiers.py [-r ROUNDS] [--seconds N]: measure cached read latency while the tiers are full.
 
-One thread reads 1,000 pinned files of 110 KiB in a random order, a millisecond apart: through a mount beside the worker,
-and through one that asks it by gRPC. What the kernel caches is dropped. In turn, meanwhile:
+One thread reads 1,000 pinned files of 110 KiB in random order, one millisecond apart. It uses a
+mount that reads the local worker's cache directly, and one that reads over gRPC. Files are dropped
+from the kernel's page cache after reading. The background load alternates between:
 
-    idle       nothing else happens
-    changing   another program reads three times what the two tiers hold, round and round, so that each file that it reads
-               has one moved down and one evicted
-    elsewhere  it does that to another node: the machine is as busy, but the reader's store is idle
+    idle       no load
+    changing   another process repeatedly reads three times the capacity of the two tiers, so each
+               read demotes one file and evicts another
+    elsewhere  the same load on another node: the machine is equally busy, but the reader's block
+               store is idle
 
-Prints the medians of the rounds. The first tier is in /dev/shm, the second in /var/tmp. Needs root."""
+Prints medians over the rounds. The first tier is in /dev/shm, the second in /var/tmp. Requires
+root.
+"""
 
 import argparse
 import collections
@@ -33,7 +37,7 @@ FILE_BYTES = 110 << 10
 TIER_MIB = 256
 HOT_FILES = 1000
 COLD_FILES = 3 * 2 * (TIER_MIB << 20) // FILE_BYTES
-WAYS = {"beside the worker": [], "by gRPC": ["alluxio.user.short.circuit.enabled=false"]}
+WAYS = {"local": [], "gRPC": ["alluxio.user.short.circuit.enabled=false"]}
 
 
 def make_files(folder, count):
@@ -54,12 +58,12 @@ def read(path):
 
 @contextmanager
 def full_node(store):
-    """And a mount of it for who keeps the tiers changing."""
+    """Yield a node with full tiers, and with a mount for the background load."""
     tier = "alluxio.worker.tieredstore"
     with tempfile.TemporaryDirectory(prefix="alluxd-tiers-", dir="/var/tmp") as disk, \
             tempfile.TemporaryDirectory(prefix="alluxd-tiers-", dir="/dev/shm") as memory:
         node = Node(disk, {"alluxio.master.mount.table.root.ufs": store,
-                           "alluxio.worker.block.annotator.class": "LRUAnnotator",  # it takes in all that is read
+                           "alluxio.worker.block.annotator.class": "LRUAnnotator",  # admits every read
                            f"{tier}.levels": 2, f"{tier}.level0.dirs.path": memory,
                            f"{tier}.level0.dirs.quota": f"{TIER_MIB}MB", f"{tier}.level1.alias": "SSD",
                            f"{tier}.level1.dirs.mediumtype": "SSD", f"{tier}.level1.dirs.path": f"{disk}/ram",
@@ -85,7 +89,10 @@ def change(node, stop):
 
 
 def measure(hot, changed, seconds):
-    """Median and 99th percentile in us, and the files a second that came into the tiers of @changed (None: of no node)."""
+    """Return the median and p99 latency in us, and the files per second cached by node @changed.
+
+    If @changed is None, there is no background load.
+    """
     stop, took = multiprocessing.Event(), []
     if changed is not None:
         before = changed.next.value
@@ -120,7 +127,7 @@ def main():
         meanwhile = {"idle": None, "changing": node, "elsewhere": another}
         for _, way, what in itertools.product(range(args.r), WAYS, meanwhile):
             figures[way, what].append(measure(hot[way], meanwhile[what], args.seconds))
-    print("| reader | meanwhile | median | p99 | of idle | files a second into the tiers |\n|---|---|---|---|---|---|")
+    print("| reader | load | median | p99 | p99 / idle | files cached/s |\n|---|---|---|---|---|---|")
     medians = {key: [statistics.median(column) for column in zip(*rounds)] for key, rounds in figures.items()}
     for (way, what), (median, p99, rate) in medians.items():
         print(f"| {way} | {what} | {median:,.0f} us | {p99:,.0f} us | {p99 / medians[way, 'idle'][1]:.1f} | {rate:,.0f} |")

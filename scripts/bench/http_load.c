@@ -1,9 +1,15 @@
-/* http_load [-j N] [-p BYTES] < URLS: ask for each URL once, as fast as a server can answer, and print one line:
- *   requests=N bytes=N seconds=S per_s=N mb_per_s=N errors=N
- * -j N: connections, which are kept, each with a thread (32). -p BYTES: PUT so many random bytes instead of GET.
- * All URLs are http://HOST:PORT/... of one server, with their signatures in them. Exit code 1 if one failed.
+/* Usage: http_load [-j N] [-p BYTES] < URLS
  *
- * It does nothing with what comes: no client of the same server can be much faster. */
+ * Request each URL once, as fast as the server can reply, and print one line:
+ *   requests=N bytes=N seconds=S per_s=N mb_per_s=N errors=N
+ *
+ *   -j N      number of persistent connections, each with its own thread (default 32)
+ *   -p BYTES  PUT this many random bytes instead of sending a GET
+ *
+ * All URLs must be presigned, have the form http://HOST:PORT/... and name the same server. The exit
+ * code is 1 if any request failed.
+ *
+ * Reply bodies are discarded, so no client of the same server can be much faster. */
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -26,11 +32,11 @@
 #define URL_BYTES 4096u
 #define ERRORS_SHOWN 5u
 
-static char **paths; /* from the '/' after the host on */
+static char **paths; /* each starts at the '/' after the host */
 static size_t path_count;
 static char host[256], port[16];
 static struct addrinfo *address;
-static const char *body; /* NULL: GET */
+static const char *body; /* NULL for GET */
 static size_t body_bytes;
 static atomic_size_t next_path;
 static _Atomic uint64_t total_bytes, errors;
@@ -64,7 +70,7 @@ static void read_urls(void)
     }
 }
 
-static int dial(void)
+static int connect_to_server(void)
 {
     int fd = socket(address->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0), one = 1;
 
@@ -89,7 +95,8 @@ static bool send_all(int fd, const char *data, size_t bytes, int flags)
     return true;
 }
 
-/* The head of an answer, and what has come of its content with it. False: it is none. */
+/* Receive the reply headers and any body bytes that arrive with them. Return false if no valid
+ * reply was received. */
 static bool receive_head(int fd, char *buffer, size_t *out_left, bool *out_ok, bool *out_last)
 {
     size_t got = 0;
@@ -118,8 +125,8 @@ static bool receive_head(int fd, char *buffer, size_t *out_left, bool *out_ok, b
     return true;
 }
 
-/* False: the connection is of no more use. */
-static bool ask(int fd, const char *path, char *buffer, bool *out_ok)
+/* Send one request and discard the reply body. Return false if the connection cannot be reused. */
+static bool send_request(int fd, const char *path, char *buffer, bool *out_ok)
 {
     size_t left;
     bool last;
@@ -144,24 +151,24 @@ static bool ask(int fd, const char *path, char *buffer, bool *out_ok)
     return !last;
 }
 
-static void *run(void *unused)
+static void *run_connection(void *unused)
 {
     char *buffer = io_memory_new(BUFFER_BYTES);
-    int fd = dial();
+    int fd = connect_to_server();
     size_t i;
 
     if (buffer == NULL) {
-        fail("a connection");
+        fail("allocating a buffer");
     }
     while ((i = atomic_fetch_add(&next_path, 1)) < path_count) {
-        bool ok, keep = ask(fd, paths[i], buffer, &ok);
+        bool ok, keep = send_request(fd, paths[i], buffer, &ok);
 
         if (!ok && atomic_fetch_add(&errors, 1) < ERRORS_SHOWN) {
             (void)fprintf(stderr, "http_load: %.60s: %.200s\n", paths[i], buffer);
         }
         if (!keep) {
             (void)close(fd);
-            fd = dial();
+            fd = connect_to_server();
         }
     }
     (void)close(fd);
@@ -187,7 +194,7 @@ static void make_body(size_t bytes)
         at += got > 0 ? (size_t)got : 0;
     }
     if (data == NULL) {
-        fail("the content");
+        fail("allocating the request body");
     }
     body = data;
     body_bytes = bytes;
@@ -219,8 +226,8 @@ int main(int argc, char **argv)
     }
     seconds = now_s();
     for (unsigned long i = 0; i < count; i++) {
-        if (pthread_create(&threads[i], NULL, run, NULL) != 0) {
-            fail("a thread");
+        if (pthread_create(&threads[i], NULL, run_connection, NULL) != 0) {
+            fail("starting a thread");
         }
     }
     for (unsigned long i = 0; i < count; i++) {

@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
-# scripts/bench/java.sh [PART...]: operations per second of the published Alluxio 2.9.3 Java client against the
-# cluster of ALLUXIO_CONF_DIR. Run it once for each of two clusters, one after the other, and compare.
+# scripts/bench/java.sh [PART...]   benchmark the published Alluxio 2.9.3 Java client
+#
+# Prints operations per second against the cluster configured in ALLUXIO_CONF_DIR. To compare two
+# clusters, run it against one and then the other.
 #
 #   names    create, status, list, rename, delete
-#   small    positioned reads in a file of one block; files of 110 KiB
-#   blocks   a file of 1 GiB: read in order for the first time and again (MB/s), and 4 KiB here and there; medians of 5.
-#            Needs a cache of 3 GB.
+#   small    positioned reads in a single-block file; files of 110 KiB
+#   blocks   a file of 1 GiB: first and repeated sequential reads (MB/s), and random 4 KiB reads;
+#            medians of 5. Requires a cache of 3 GB.
 set -eu
 top=$(cd "$(dirname "$0")/../.." && pwd)
 conf=$(cd "${ALLUXIO_CONF_DIR:?the directory of alluxio-site.properties}" && pwd)

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# scripts/bench/large_directory.sh [COUNT]   one directory of COUNT files (4,000,000)
+# scripts/bench/large_directory.sh [COUNT]   benchmark a directory of COUNT files (4,000,000)
 #
-# Starts a node of its own on loopback, creates the files by RPC, lists them with `alluxio fs ls`
-# and `ls -f` through a mount, counts what these hold in memory, and deletes the directory while
-# another client asks for the status of other files: how long does it ever wait? Needs root (mount)
-# and a release build. About 4 minutes, 1 GB of memory and 2 GB of disk for 4,000,000.
+# Starts its own node on loopback and creates the files by RPC. Lists them with `alluxio fs ls` and
+# with `ls -f` through a mount, and reports the memory of each. Then deletes the directory while
+# another client gets the status of other files, and reports that client's maximum latency. Requires
+# root (to mount) and a release build. The default takes about 4 minutes, 1 GB of memory and 2 GB of
+# disk.
 set -eu
 top=$(cd "$(dirname "$0")/../.." && pwd)
 bin=$top/build/release/bin
@@ -39,13 +40,13 @@ export ALLUXIO_LOGS_DIR=$home/logs ALLUXIO_CONF_DIR=$home/conf
 
 field() { sed -n "s/.*\b$1=\([0-9.]*\).*/\1/p"; }
 resident() { awk '/VmRSS/ {print int($2 / 1024)}' "/proc/$1/status"; }
-peak() { # FILE CMD...: seconds and peak MiB of the command, whose output must have FILE lines
+peak() { # LINES CMD...: print time and peak MiB; CMD must output at least LINES lines
     local lines=$1
     shift
     /usr/bin/time -f '%e %M' -o "$home/time" "$@" | wc -l >"$home/lines"
     [ "$(cat "$home/lines")" -ge "$lines" ] ||
         { echo "$1: $(cat "$home/lines") lines instead of $lines" >&2; exit 1; }
-    awk '{printf "%.1f s, %d MiB at most\n", $1, $2 / 1024}' "$home/time"
+    awk '{printf "%.1f s, %d MiB peak\n", $1, $2 / 1024}' "$home/time"
 }
 
 names CreateFile /others 20000 256 >/dev/null
@@ -53,7 +54,7 @@ echo "create:           $(names CreateFile /large "$count" 256 | field per_s) /s
 echo "master:           $(resident "$(cat "$home/logs/master.pid")") MiB resident"
 echo "alluxio fs ls:    $(peak "$count" "$bin/alluxio" fs ls "/large/$NAMES_DIRECTORY")"
 echo "ls -f by mount:   $(peak "$count" ls -f "$home/mnt/large/$NAMES_DIRECTORY")"
-echo "others, at rest:  status takes $(names GetFileStatus /others 20000 1 | field max_us) us at most"
+echo "other files:      status takes $(names GetFileStatus /others 20000 1 | field max_us) us at most"
 while [ ! -e "$home/deleted" ]; do
     names GetFileStatus /others 20000 1
 done >"$home/probe" &
@@ -61,6 +62,6 @@ probe=$!
 start=$(date +%s%N)
 "$bin/alluxio" fs rm -R --alluxioOnly /large >/dev/null
 took=$((($(date +%s%N) - start) / 1000000))
-touch "$home/deleted" # the memory is given back while the last round of the others runs
+touch "$home/deleted" # the memory is freed during the last round of status calls
 wait $probe
-echo "rm -R:            $took ms; status of others takes $(field max_us <"$home/probe" | sort -n | tail -n 1) us at most meanwhile"
+echo "rm -R:            $took ms; status of other files takes $(field max_us <"$home/probe" | sort -n | tail -n 1) us at most meanwhile"

@@ -1,11 +1,17 @@
 #!/usr/bin/python3
-"""load.py [-r ROUNDS] [--files N] [--bytes N] [--large MIB]: distributedLoad from a local store, of many small files
-beside two processes of cp -r that share the tree, and of a large file beside dd, which reads it, and cp.
+"""load.py [-r ROUNDS] [--files N] [--bytes N] [--large MIB]: benchmark distributedLoad.
 
-All write to /dev/shm, or to --cache DIR, but dd, which throws away what it reads. --peer COMMAND is run once a round with
-the store's path as its last argument: it has another system load "tree" there, and prints the seconds last. The kernel has the small files in memory, and nothing
-of the large one. The load begins without knowing the tree, and is over when the command ends. Medians; a ratio is the
-median of the rounds' ratios."""
+Loads from a local UFS. Many small files are compared with two cp -r processes that each copy half
+of the tree. One large file is compared with dd and cp. All write to /dev/shm or to --cache DIR,
+except dd, which discards the data.
+
+--peer COMMAND runs once per round with the UFS path as its last argument. It must make another
+system load the directory "tree" under that path, and end its output with the elapsed seconds.
+
+The small files are in the kernel's page cache; the large file is not. The load starts with no
+metadata for the tree and is timed until the command exits. Prints medians; each ratio is the median
+of the per-round ratios.
+"""
 
 import argparse
 import os
@@ -39,7 +45,7 @@ def make_tree(top, files, size):
     for number in range(files):
         path = top / f"{number % DIRECTORIES:03d}" / f"{number:08d}"
         path.write_bytes(number.to_bytes(8, "little") + data[8:])
-    os.sync()  # who reads past the kernel's memory would wait for the disk
+    os.sync()  # otherwise direct I/O reads would wait for writeback
 
 
 def make_large(path, mib):
@@ -51,7 +57,7 @@ def make_large(path, mib):
 
 
 def copy(top, to):
-    """Two processes, for the two processors."""
+    """Copy the tree with two processes, one per CPU, and return the elapsed seconds."""
     halves = [sorted(top.iterdir())[half::2] for half in range(2)]
     to.mkdir()
     begin = time.monotonic()
@@ -62,7 +68,7 @@ def copy(top, to):
     return time.monotonic() - begin
 
 
-def forget(path):
+def drop_page_cache(path):
     with open(path, "rb") as file:
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
@@ -74,21 +80,21 @@ def timed(run):
 
 
 def load(directory, ufs, size, properties):
-    """Seconds for the tree and for the large file, and the memory that the servers have gained by the first."""
+    """Return the load times of the tree and the large file, and the memory growth for the tree."""
     node = Node(directory, {"alluxio.master.mount.table.root.ufs": ufs, "alluxio.worker.ramdisk.size": size, **properties})
     try:
         node.start()
         before = resident_mib(node.master), resident_mib(node.worker)
         tree = timed(lambda: print("  " + node.alluxio("fs", "distributedLoad", "/tree", timeout=3600).stdout.strip()))
         gained = resident_mib(node.master) - before[0], resident_mib(node.worker) - before[1]
-        forget(ufs / "large")
+        drop_page_cache(ufs / "large")
         return tree, timed(lambda: node.alluxio("fs", "distributedLoad", "/large", timeout=3600)), *gained
     finally:
         node.close()
 
 
 def run(path, *command):
-    forget(path)
+    drop_page_cache(path)
     return timed(lambda: subprocess.run(command, check=True))
 
 
@@ -100,7 +106,7 @@ def main():
     parser.add_argument("--large", type=int, default=2048, metavar="MIB")
     parser.add_argument("--cache", default="/dev/shm", metavar="DIR")
     parser.add_argument("--peer", metavar="COMMAND")
-    parser.add_argument("-D", action="append", default=[], metavar="KEY=VALUE", help="a property of the servers")
+    parser.add_argument("-D", action="append", default=[], metavar="KEY=VALUE", help="set a server property")
     args = parser.parse_args()
     properties = dict(each.split("=", 1) for each in args.D)
     work = Path(tempfile.mkdtemp(prefix="alluxd-load-", dir="/var/tmp"))
@@ -109,7 +115,7 @@ def main():
     try:
         make_tree(work / "ufs" / "tree", args.files, args.bytes)
         make_large(work / "ufs" / "large", args.large)
-        room = f"{2 * args.files * max(args.bytes, 4096) // (1 << 20) + args.large + 256}MB"
+        capacity = f"{2 * args.files * max(args.bytes, 4096) // (1 << 20) + args.large + 256}MB"
         for number in range(args.r):
             copied = copy(work / "ufs" / "tree", memory / "copy")
             shutil.rmtree(memory / "copy")
@@ -117,7 +123,7 @@ def main():
             dd = run(large, "dd", f"if={large}", "of=/dev/null", "bs=1M", "status=none")
             cp = run(large, "cp", large, memory / "copy")
             (memory / "copy").unlink()
-            rounds.append((copied, dd, cp, *load(memory / f"node{number}", work / "ufs", room, properties)))
+            rounds.append((copied, dd, cp, *load(memory / f"node{number}", work / "ufs", capacity, properties)))
             shutil.rmtree(memory / f"node{number}")
             print("  cp -r %.2f s, load %.2f s; dd %.2f s, cp %.2f s, load %.2f s" %
                   tuple(rounds[-1][each] for each in (0, 3, 1, 2, 4)))
@@ -131,7 +137,7 @@ def main():
     def ratio(beside, ours):
         return statistics.median(each[beside] / each[ours] for each in rounds)
 
-    print("| what | distributedLoad | beside | ratio |\n|---|---|---|---|")
+    print("| what | distributedLoad | baseline | ratio |\n|---|---|---|---|")
     print(f"| {args.files:,} files of {args.bytes:,} bytes | {args.files / tree:,.0f} /s "
           f"| {args.files / copied:,.0f} /s cp -r, two at a time | {ratio(0, 3):.2f} |")
     if peers:
@@ -140,7 +146,7 @@ def main():
     print(f"| one file of {args.large} MiB | {args.large / large:,.0f} MiB/s "
           f"| {args.large / dd:,.0f} MiB/s dd | {ratio(1, 4):.2f} |")
     print(f"| the same | {args.large / large:,.0f} MiB/s | {args.large / cp:,.0f} MiB/s cp | {ratio(2, 4):.2f} |")
-    print(f"Memory gained by the small files: master {master:.0f} MiB, worker {worker:.0f} MiB")
+    print(f"Memory growth from the small files: master {master:.0f} MiB, worker {worker:.0f} MiB")
 
 
 if __name__ == "__main__":

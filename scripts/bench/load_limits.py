@@ -1,12 +1,16 @@
 #!/usr/bin/python3
-"""load_limits.py many|large [OPTION...]: distributedLoad of more than this machine's memory holds, into a tier on the disk.
+"""load_limits.py many|large [OPTION...]: run distributedLoad on more data than fits in memory.
 
-many    --files N (10,000,000) of 100 bytes, which are hard links of few. Tells the memory of master and worker: before,
-        at most, and after a restart, when they have the same files and no job. Needs N inodes and 4 KiB for each.
-large   one file of --gib N (50) from a web server that sends --rate MB a second (300), beside curl, which throws it away.
-        Afterwards the server is gone, and pieces from all over the cached file are compared.
+many    Load --files N (default 10,000,000) files of 100 bytes, which are hard links to a few files.
+        Prints the memory of master and worker before the load, at its peak, and after a restart
+        (same files, no job). Requires N inodes and 4 KiB of disk per file.
+large   Load one file of --gib N (default 50) from a web server limited to --rate MB/s (default
+        300), and compare with curl, which discards the data. Then disable the server and verify
+        random ranges of the cached file.
 
--D KEY=VALUE is a property of the servers. All lies below --folder DIR (/var/tmp)."""
+-D KEY=VALUE sets a server property. All data, including the cache tier, is stored under --folder
+DIR (default /var/tmp).
+"""
 
 import argparse
 import http.server
@@ -26,8 +30,8 @@ from conftest import Node  # noqa: E402
 from mounts import mounted  # noqa: E402
 from test_admin import metrics  # noqa: E402
 
-LINKS = 50000  # of one file, and names in one directory
-PIECE = os.urandom((1 << 20) + 1)  # the large file has it again and again
+LINKS = 50000  # hard links per file, and entries per directory
+PIECE = os.urandom((1 << 20) + 1)  # the large file repeats this data
 DEADLINE_S = 7200
 
 
@@ -69,15 +73,15 @@ def many(node, wanted):
     node.start_master()
     node.start_worker(wait=False)
     await_blocks(node, wanted.files)
-    print(f"{wanted.files / seconds:,.0f} files a second. After a restart all are known in {time.monotonic() - began:.0f} s.")
-    time.sleep(15)  # freed memory goes back
-    print("| MiB | before | at most | after a restart | bytes a file then |\n|---|---|---|---|---|")
+    print(f"{wanted.files / seconds:,.0f} files/s. After a restart, all blocks were reported in {time.monotonic() - began:.0f} s.")
+    time.sleep(15)  # let freed memory return to the system
+    print("| MiB | before | peak | after a restart | bytes per file |\n|---|---|---|---|---|")
     for name, idle, peak, after in zip(("master", "worker"), before, most, memory_mib(node, "VmRSS")):
         print(f"| {name} | {idle:,.0f} | {peak:,.0f} | {after:,.0f} | {(after - idle) * 2**20 / wanted.files:.0f} |")
 
 
 def content(offset, length):
-    """No more than a PIECE."""
+    """Return a range of the large file. @length must not exceed the length of PIECE."""
     return memoryview(content.twice)[offset % len(PIECE):][:length]
 
 
@@ -85,7 +89,7 @@ content.twice = PIECE * 2
 
 
 class Store(http.server.BaseHTTPRequestHandler):
-    """Has /large. All its connections share the rate."""
+    """Serves /large, with one rate limit shared by all connections."""
     protocol_version = "HTTP/1.1"
     lock, due = threading.Lock(), 0
 
@@ -109,7 +113,7 @@ class Store(http.server.BaseHTTPRequestHandler):
         self.begin(206 if asked else 200, end - first, **({"Content_Range": f"bytes {first}-{end - 1}/{size}"} if asked else {}))
         for at in range(first, end if self.command == "GET" else first, len(PIECE)):
             data = content(at, min(len(PIECE), end - at))
-            with Store.lock:  # time in which nobody asked is lost, but for a moment
+            with Store.lock:  # idle time earns at most 20 ms of credit
                 Store.due = due = max(Store.due, time.monotonic() - 0.02) + len(data) / self.server.rate
             time.sleep(max(0, due - time.monotonic()))
             self.wfile.write(data)
@@ -128,7 +132,7 @@ def large(node, wanted):
     node.start()
     node.alluxio("fs", "mount", "--readonly", "/web", url)
     ours = load_s(node, "/web/large")
-    server.size = 0  # what is not cached cannot be read any more
+    server.size = 0  # from now on, only cached data can be read
     with mounted(node) as mount, open(mount.point / "web/large", "rb", buffering=0) as file:
         for at in (random.randrange((wanted.gib << 30) - len(PIECE)) for _ in range(1000)):
             assert os.pread(file.fileno(), len(PIECE), at) == content(at, len(PIECE)), f"wrong bytes at {at}"
@@ -145,9 +149,9 @@ def main():
     parser.add_argument("--folder", default="/var/tmp")
     parser.add_argument("-D", action="append", default=[])
     wanted = parser.parse_args()
-    room = wanted.files * 4096 if wanted.part == "many" else wanted.gib << 30
+    capacity = wanted.files * 4096 if wanted.part == "many" else wanted.gib << 30
     with tempfile.TemporaryDirectory(prefix="alluxd-limits-", dir=wanted.folder) as folder:
-        node = Node(folder, {"alluxio.worker.ramdisk.size": f"{(room >> 30) + 2}GB", "alluxio.worker.tieredstore.level0.alias": "SSD",
+        node = Node(folder, {"alluxio.worker.ramdisk.size": f"{(capacity >> 30) + 2}GB", "alluxio.worker.tieredstore.level0.alias": "SSD",
                              **dict(each.split("=", 1) for each in wanted.D)})
         try:
             (many if wanted.part == "many" else large)(node, wanted)

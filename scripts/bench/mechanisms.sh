@@ -1,22 +1,23 @@
 #!/usr/bin/env bash
-# scripts/bench/mechanisms.sh [ROUNDS]   what the mount's own mechanisms bring: with all of them, and
-#                                        without each, in turn (ROUNDS: 5)
+# scripts/bench/mechanisms.sh [ROUNDS]   measure the benefit of each of the mount's optimisations
 #
-# Prints a line for each round and build, of how many a second there are of
-#   first      small files in the first pass over a tree, one thread
-#   creates    empty files that 4 threads make in one directory
-#   missing    look-ups of names that do not exist, one thread
+# Runs with all optimisations, and with each one disabled, for ROUNDS (default 5) rounds. Prints one
+# line per round and variant, in operations per second:
+#   first      small files read in the first pass over a tree, one thread
+#   creates    empty files created in one directory, 4 threads
+#   missing    lookups of names that do not exist, one thread
 #   shell      echo > FILE, one shell
 #
-# The product has no switch for most of them. So a copy of the committed sources gets one, is built
-# in a temporary folder, and is measured there. Needs root, and what scripts/build.sh needs.
+# Most of the optimisations cannot be disabled by configuration. The script therefore patches
+# switches into a copy of the committed sources and builds it in a temporary directory. Requires
+# root and the dependencies of scripts/build.sh.
 set -eu
 top=$(cd "$(dirname "$0")/../.." && pwd)
 fail() { echo "bench: $*" >&2; exit 1; }
 rounds=${1:-5}
 case $rounds in
 -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;
-*[!0-9]* | '' | 0) fail "ROUNDS is a number from 1, not \"$rounds\"" ;;
+*[!0-9]* | '' | 0) fail "ROUNDS must be a positive integer, not \"$rounds\"" ;;
 esac
 
 home=$(mktemp -d /var/tmp/alluxd-bench.XXXXXX)
@@ -31,12 +32,12 @@ cleanup() {
 trap 'exit 130' INT TERM HUP
 trap 'trap "" INT TERM HUP; cleanup' EXIT
 
-patch() { # FILE TEXT WITH
-    grep -qF "$2" "$copy/$1" || fail "$1 has no \"$2\" any more: mend this script"
+patch() { # FILE TEXT REPLACEMENT
+    grep -qF "$2" "$copy/$1" || fail "$1 no longer contains \"$2\": update this script"
     sed -i "s/$2/$3/" "$copy/$1"
 }
 git -C "$top" archive --prefix=source/ HEAD | tar -x -C "$home"
-patch src/master/fs/fs_delegate.c 'delegation = wanted == NULL' '& || getenv("NO_LENDING") != NULL'
+patch src/master/fs/fs_delegate.c 'delegation = wanted == NULL' '& || getenv("NO_DELEGATION") != NULL'
 patch src/fuse/write/write_closers.c 'if (pid != handle->opener' 'if (getenv("NO_CLOSERS") != NULL) {return true;}\n    &'
 "$copy/scripts/build.sh" release -DCMAKE_C_FLAGS='-include stdlib.h' >/dev/null
 
@@ -96,8 +97,8 @@ PY
 
 printf '%-20s %8s %8s %8s %8s\n' '' first creates missing shell
 for round in $(seq "$rounds"); do
-    measure all-of-them NONE=
-    measure no-lent-directories NO_LENDING=1
-    measure no-look-at-closers NO_CLOSERS=1
-    measure no-fetching-ahead NONE= -Dalluxd.fuse.ahead.files.max=0
+    measure all-enabled NONE=
+    measure no-delegation NO_DELEGATION=1
+    measure no-closer-check NO_CLOSERS=1
+    measure no-prefetch NONE= -Dalluxd.fuse.ahead.files.max=0
 done

@@ -1,14 +1,19 @@
 #!/usr/bin/env bash
-# scripts/bench/metadata.sh [-r ROUNDS] [-n FILES] [PART...]   metadata operations of the master, as a table
+# scripts/bench/metadata.sh [-r ROUNDS] [-n FILES] [PART...]   benchmark master metadata operations
 #
-#   heap1 rocks1   one master with that metastore             heap3 rocks3   three masters
-#   checkpoint     one master with FILES files (2,000,000) that takes a checkpoint
+#   heap1 rocks1   one master with the HEAP or ROCKS metastore
+#   heap3 rocks3   three masters
+#   checkpoint     one master that takes checkpoints of FILES files (default 2,000,000)
 #
-# The first four: create with complete, get status, list of 1,000, rename and delete with 1 to 256 requests in flight
-# from one process (two connections), each cell "per second (p99 in ms)", the median of ROUNDS (3).
-# The last: latencies while no checkpoint is taken, and while one follows the other (HEAP) or one is taken
-# each second (ROCKS, where it is there after a tenth of one). All processes are on this host, on
-# loopback, the journals below /var/tmp. Needs a release build.
+# The first four parts measure create and complete, get status, a listing of 1,000 entries, rename
+# and delete. One process with two connections keeps 1 to 256 requests in flight. Each cell shows
+# "operations per second (p99 in ms)", as the median over ROUNDS (default 3).
+#
+# The checkpoint part measures latency without checkpoints, and with back-to-back checkpoints (HEAP)
+# or one per second (ROCKS, where a checkpoint takes 0.1 s).
+#
+# All processes run on this host over loopback, with the journals under /var/tmp. Requires a release
+# build.
 set -eu
 . "$(dirname "$0")/master/home.sh"
 
@@ -44,10 +49,10 @@ CONF
         pids+=($!)
     done
     "$bin/alluxio" fs -Dalluxio.user.rpc.retry.max.duration=20s stat / >/dev/null ||
-        fail "no master leads: $(tail -n 3 "$home"/log*)"
+        fail "no leader was elected: $(tail -n 3 "$home"/log*)"
 }
 
-# Requests for each number in flight: some seconds of work.
+# Number of requests for each concurrency level, chosen to take a few seconds.
 declare -A requests=([1]=1000 [4]=3000 [16]=10000 [64]=30000 [256]=60000)
 
 measure_flight() { # BASE COUNT IN-FLIGHT
@@ -89,11 +94,11 @@ measure() { # NAME METASTORE MASTERS
                   print "" } }' "$home/figures"
 }
 
-latencies() { # WHAT: of one line of names()
+latencies() { # LABEL: format the output of names() as table rows
     sed -n "s/^op=\([A-Za-z]*\).*per_s=\([0-9]*\) p50_us=\([0-9]*\) p99_us=\([0-9]*\) p999_us=\([0-9]*\).*/| $1 | \1 | \2 | \3 | \4 | \5 |/p"
 }
 
-# Each with a change: without one since the last there would be nothing to write.
+# Take checkpoints in a loop. Make a change before each, or there would be nothing to write.
 take_checkpoints() { # DIRECTORY PAUSE
     local i=0
     while "$bin/alluxio" fs mkdir "$1.$((i += 1))" >/dev/null &&
@@ -102,7 +107,7 @@ take_checkpoints() { # DIRECTORY PAUSE
     done
 }
 
-create_and_look() { # BASE
+create_and_stat() { # BASE
     names CreateFile "$1" 30000 8
     names GetFileStatus "$1" 30000 8
 }
@@ -112,10 +117,10 @@ measure_checkpoint() { # METASTORE WHEN PAUSE
     start "$1" 1
     names CreateFile /files "$files" 256 >/dev/null
     for round in $(seq "$rounds"); do
-        create_and_look "/rest$round" | latencies "$1, none"
+        create_and_stat "/rest$round" | latencies "$1, none"
         take_checkpoints "/change$round" "$3" &
         taking=$!
-        create_and_look "/taken$round" | latencies "$1, $2"
+        create_and_stat "/taken$round" | latencies "$1, $2"
         kill "$taking"
         wait "$taking" 2>/dev/null || true
     done
@@ -131,9 +136,9 @@ for part; do
         ;;
     checkpoint)
         printf '\n| checkpoints | operation | per second | p50 us | p99 us | p99.9 us |\n|---|---|---|---|---|---|\n'
-        measure_checkpoint HEAP 'all the time' 0
-        measure_checkpoint ROCKS 'each second' 1
+        measure_checkpoint HEAP 'back to back' 0
+        measure_checkpoint ROCKS 'every second' 1
         ;;
-    *) fail "no part \"$part\": heap1 rocks1 heap3 rocks3 checkpoint" ;;
+    *) fail "unknown part \"$part\": expected heap1, rocks1, heap3, rocks3 or checkpoint" ;;
     esac
 done

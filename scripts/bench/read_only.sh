@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
-# scripts/bench/read_only.sh [-r ROUNDS] [small] [large]   read-write and read-only mounts beside the disk's speed
+# scripts/bench/read_only.sh [-r ROUNDS] [small] [large]
 #
-# Starts a node of its own on loopback. All is cached before it is measured.
+# Compares read-write and read-only mounts with native reads. Starts its own node on loopback, and
+# caches all data before measuring.
 #
-#   small   the files of TREE (default /usr/share), and 8,000 of 110 KiB: one thread opens, reads and closes each,
-#           in C and in Python
-#   large   one file of 1 GiB, whose pages the kernel drops before each figure, but not the cache
+#   small   the files of TREE (default /usr/share), and 8,000 files of 110 KiB: one thread opens,
+#           reads and closes each, in C and in Python
+#   large   one file of 1 GiB, dropped from the kernel's page cache (but not from the worker's
+#           cache) before each measurement
 #
-# Prints a table of medians over ROUNDS (5), the disk's in the same rounds. Needs root, a release build and fio.
-# 3 minutes each, 3 GB below /dev/shm.
+# Prints medians over ROUNDS (default 5); native reads are measured in the same rounds. Requires
+# root, a release build, fio and 3 GB in /dev/shm. Each part takes 3 minutes.
 set -eu
 top=$(cd "$(dirname "$0")/../.." && pwd)
 bin=$top/build/release/bin
@@ -20,8 +22,8 @@ case ${1:-} in
 esac
 parts=" ${*:-small large} "
 tree=$(cd "${TREE:-/usr/share}" && pwd)
-[ -x "$bin/alluxio" ] || { echo 'bench: no release build: scripts/build.sh release' >&2; exit 1; }
-command -v fio >/dev/null || { echo 'bench: no fio: scripts/install-deps.sh bench' >&2; exit 1; }
+[ -x "$bin/alluxio" ] || { echo 'bench: no release build: run scripts/build.sh release' >&2; exit 1; }
+command -v fio >/dev/null || { echo 'bench: fio not found: run scripts/install-deps.sh bench' >&2; exit 1; }
 
 home=$(mktemp -d /var/tmp/alluxd-read-only.XXXXXX)
 tier=$(mktemp -d /dev/shm/alluxd-read-only.XXXXXX)
@@ -87,7 +89,7 @@ large_file() { # WAY FILE
 }
 
 if [[ $parts = *' small '* ]]; then
-    for way in rw ro; do # all that the cache and the kernel can keep
+    for way in rw ro; do # warm the worker's and the kernel's caches
         read_tree "$tree" "$home/$way/tree" >/dev/null
         read_tree "$home/ufs/small" "$home/$way/small" >/dev/null
     done
@@ -108,7 +110,7 @@ else
 fi
 for _ in $(seq "$rounds"); do
     cp "$home/ufs/large" "$tier/native"
-    large_file native "$tier/native" # where the cache is, too
+    large_file native "$tier/native" # on the same file system as the cache
     rm "$tier/native"
     for way in rw ro open; do
         large_file $way "$home/$way/large"
@@ -124,7 +126,7 @@ for line in open(sys.argv[1]):
 rows = (("tree", "files of the tree, files/s", 1), ("tree-python", "the same in Python", 1),
         ("110KiB", "files of 110 KiB, files/s", 1), ("110KiB-python", "the same in Python", 1),
         ("sequential", "1 GiB, first touch, MB/s", 1000), ("again", "the same again", 1000),
-        ("random", "4 KiB at random places, reads/s", 1), ("mapped", "1 GiB mapped, first touch, MB/s", 1000))
+        ("random", "random 4 KiB reads/s", 1), ("mapped", "1 GiB mapped, first touch, MB/s", 1000))
 print("| | native | read-write mount | `ro` | `ro,passthrough` |\n|---|---|---|---|---|")
 for figure, title, unit in rows:
     if figure not in values:

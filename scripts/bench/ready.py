@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""ready.py PROGRAM [ARG]...: start a daemon as systemd does, wait for its READY=1, end it, and print
-the milliseconds that this took."""
+"""ready.py PROGRAM [ARG]...: print a daemon's startup time in milliseconds.
+
+Starts the daemon as systemd does, waits for its READY=1 notification, and stops it.
+"""
 
 import os
 import socket
@@ -18,15 +20,15 @@ with tempfile.TemporaryDirectory() as folder, socket.socket(socket.AF_UNIX, sock
     log = open(f"{folder}/log", "w+b")
     daemon = subprocess.Popen(sys.argv[1:], env={**os.environ, "NOTIFY_SOCKET": f"{folder}/notify"},
                               stdout=log, stderr=log)
-    said = b""
+    message = b""
     try:
-        while b"READY=1" not in said.splitlines():
+        while b"READY=1" not in message.splitlines():
             try:
-                said = notify.recv(4096)
+                message = notify.recv(4096)
             except TimeoutError:
                 if daemon.poll() is not None or time.monotonic() - start > LIMIT_S:
                     log.seek(0)
-                    sys.exit(f"ready.py: {sys.argv[1]} did not say READY=1:\n{log.read().decode()}")
+                    sys.exit(f"ready.py: {sys.argv[1]} did not send READY=1:\n{log.read().decode()}")
         print(round((time.monotonic() - start) * 1000))
     finally:
         daemon.terminate()

@@ -1,11 +1,15 @@
 #!/usr/bin/env bash
-# scripts/bench/restart.sh [-r ROUNDS] [-j JOURNAL] [COUNT [METASTORE...]]   a master with COUNT files (10,000,000) starts again
+# scripts/bench/restart.sh [-r ROUNDS] [-j JOURNAL] [COUNT [METASTORE...]]
 #
-# Makes a journal with COUNT files, or copies JOURNAL, which `journal_bench log` has left; then, for
-# each METASTORE (HEAP ROCKS) and ROUNDS (3) times each after
-# a clean stop and after kill -9: 50,000 more files, or 100,000 changes, which a start finds in the log, the kernel's cache
-# of all this dropped, and the time from the start of the program to the first status that it answers.
-# Loopback, below /var/tmp. Needs a release build; about 10 minutes, 2 GB of memory and 3 GB of disk.
+# Measures the restart time of a master with COUNT files (default 10,000,000). Creates the journal,
+# or copies JOURNAL, which must come from `journal_bench log`. For each METASTORE (default HEAP and
+# ROCKS), restarts ROUNDS (default 3) times after a clean stop and as often after kill -9.
+#
+# Each round creates 50,000 files (100,000 changes to replay from the log), stops the master, drops
+# its files from the page cache, and times the start until the first status request succeeds.
+#
+# Runs on loopback, under /var/tmp. Requires a release build. Takes about 10 minutes, 2 GB of memory
+# and 3 GB of disk.
 set -eu
 . "$(dirname "$0")/master/home.sh"
 
@@ -25,17 +29,17 @@ new_home
 
 stop() { # SIGNAL
     kill -s "$1" "${pids[@]}"
-    wait "${pids[@]}" 2>/dev/null || true # what the signal made of it
+    wait "${pids[@]}" 2>/dev/null || true # ignore the exit status caused by the signal
     pids=()
 }
-start() { # until a status comes; the ms into $home/times
+start() { # start the master, wait for a reply, and append the time in ms to $home/times
     local from
     from=$(date +%s%N)
     "$bin/alluxio-master" >>"$home/log" 2>&1 &
     pids=($!)
     until "$bin/alluxio" fs -Dalluxio.user.rpc.retry.max.duration=100ms -Dalluxio.user.rpc.retry.base.sleep=5ms \
         -Dalluxio.user.rpc.retry.max.sleep=10ms stat / >/dev/null 2>&1; do
-        kill -0 "${pids[@]}" 2>/dev/null || fail "the master ended: $(tail -n 3 "$home/log")"
+        kill -0 "${pids[@]}" 2>/dev/null || fail "the master exited: $(tail -n 3 "$home/log")"
     done
     echo $((($(date +%s%N) - from) / 1000000)) >>"$home/times"
 }
@@ -43,7 +47,7 @@ start() { # until a status comes; the ms into $home/times
 if [ -n "$journal" ]; then
     cp -r "$journal" "$home/journal"
 else
-    echo "making $count files ..." >&2
+    echo "creating $count files ..." >&2
     "$bench/journal_bench" log "$home/journal" 2000 "$count" >"$home/log" 2>&1 || fail "$(tail -n 3 "$home/log")"
 fi
 more=0
@@ -57,14 +61,15 @@ alluxio.master.metastore=$store
 alluxio.master.rpc.port=14998
 alluxio.master.web.port=14999
 CONF
-    start # this one may convert the metastore
-    "$bin/alluxio" fsadmin journal checkpoint >/dev/null # the log is as clients leave it from here on
+    start # the first start may convert the metastore
+    # After this checkpoint, the log holds only changes made by clients.
+    "$bin/alluxio" fsadmin journal checkpoint >/dev/null
     for signal in TERM KILL; do
         rm -f "$home/times"
         for _ in $(seq "$rounds"); do
             names CreateFile "/more$((more++))" 50000 256 >/dev/null
             stop "$signal"
-            sync -f "$home" # what is dirty cannot be dropped
+            sync -f "$home" # dirty pages cannot be dropped
             find "$home" -type f -exec dd if={} iflag=nocache count=0 status=none \;
             start
         done

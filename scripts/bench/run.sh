@@ -1,23 +1,26 @@
 #!/usr/bin/env bash
-# scripts/bench/run.sh [-r ROUNDS] [PART...]   the figures of docs/benchmarks.md, medians over ROUNDS (3)
-# scripts/bench/run.sh ROUNDS                  the same, all parts
+# scripts/bench/run.sh [-r ROUNDS] [PART...]   run the benchmarks of docs/benchmarks.md
+# scripts/bench/run.sh ROUNDS                  run all parts
 #
-#   start       from the start of a daemon to its READY=1, resident memory
-#   sequential  a cached file of 1 GiB, first touch          random   the same file, 4 KiB O_DIRECT
-#   small       files of 110 KiB, cached                     epoch    the same, not cached
-#   create      empty files through the mount                metadata by RPC
-#   stream      one stream of a worker that is not on this host
+#   start       time from starting a daemon to its READY=1, and resident memory
+#   sequential  first sequential read of a cached file of 1 GiB
+#   random      random 4 KiB O_DIRECT reads of the same file
+#   small       cached files of 110 KiB
+#   epoch       uncached files of 110 KiB
+#   create      creating empty files through the mount
+#   metadata    metadata operations by RPC
+#   stream      one read stream from a remote worker
 #
-# Starts a node of its own on loopback (tier in /dev/shm, journal and under file system below
-# /var/tmp), mounts it, measures each figure and what stands beside it one after the other in the
-# same round, and prints a table. Beside ours: the same reads from the tier's own file system,
-# libfuse's example passthrough_ll over it, iperf3, h2load on nghttpd, and JuiceFS with Redis if both
-# are there. Needs root (mount, cold reads), a release build and scripts/install-deps.sh bench. About
-# 5 minutes for all, most parts less than one.
+# Starts its own node on loopback (tier in /dev/shm, journal and UFS under /var/tmp) and mounts it.
+# Each round measures Alluxd and its baselines back to back. Prints a table of medians over ROUNDS
+# (default 3). The baselines are native reads from the tier's file system, libfuse's passthrough_ll
+# example on top of it, iperf3, h2load with nghttpd, and JuiceFS with Redis. Requires root (for
+# mounting and cold reads), a release build and scripts/install-deps.sh bench. All parts together
+# take about 5 minutes; most take less than one.
 #
-# JuiceFS is optional: the community edition's program `juicefs` on PATH or named by JUICEFS (from the
-# release page of github.com/juicedata/juicefs, or `go build` in a clone of it), and the
-# distribution's redis-server. Without them its rows are left out.
+# JuiceFS is optional. It requires the distribution's redis-server and the community edition's
+# `juicefs` program, on PATH or named by JUICEFS (download a release from
+# github.com/juicedata/juicefs, or run `go build` in a clone). Without them, its rows are omitted.
 set -eu
 top=$(cd "$(dirname "$0")/../.." && pwd)
 bin=$top/build/release/bin
@@ -30,47 +33,47 @@ while [ $# -gt 0 ]; do
     -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;
     -r) [ $# -ge 2 ] || fail '-r needs the number of rounds'; rounds=$2; shift ;;
     start | sequential | random | small | epoch | create | metadata | stream) parts+=("$1") ;;
-    *[!0-9]* | '') fail "no part \"$1\": see scripts/bench/run.sh -h" ;;
+    *[!0-9]* | '') fail "unknown part \"$1\": see scripts/bench/run.sh -h" ;;
     *) rounds=$1 ;;
     esac
     shift
 done
-case $rounds in *[!0-9]* | '' | 0) fail "ROUNDS is a number from 1, not \"$rounds\"" ;; esac
+case $rounds in *[!0-9]* | '' | 0) fail "ROUNDS must be a positive integer, not \"$rounds\"" ;; esac
 [ ${#parts[@]} -gt 0 ] || parts=(start sequential random small epoch create metadata stream)
-chosen() { # PART...: one of them
+chosen() { # PART...: true if any of these parts was selected
     local part
     for part; do [[ " ${parts[*]} " != *" $part "* ]] || return 0; done
     return 1
 }
 
-[ -x "$bin/alluxio" ] || fail 'no release build: scripts/build.sh release'
+[ -x "$bin/alluxio" ] || fail 'no release build: run scripts/build.sh release'
 for tool in fio iperf3 h2load nghttpd; do
-    command -v "$tool" >/dev/null || fail "no $tool: scripts/install-deps.sh bench"
+    command -v "$tool" >/dev/null || fail "$tool not found: run scripts/install-deps.sh bench"
 done
 juicefs=${JUICEFS:-$(command -v juicefs || true)}
-[ -z "${JUICEFS:-}" ] || [ -x "$JUICEFS" ] || fail "JUICEFS=$JUICEFS is no program"
+[ -z "${JUICEFS:-}" ] || [ -x "$JUICEFS" ] || fail "JUICEFS=$JUICEFS is not executable"
 if [ -n "$juicefs" ] && ! command -v redis-server >/dev/null; then
-    echo "bench: no redis-server: JuiceFS is left out" >&2
+    echo "bench: redis-server not found: skipping JuiceFS" >&2
     juicefs=
 fi
 chosen sequential random small create || juicefs=
 
 home='' tier=''
-pids=() # ended in this order
+pids=() # stopped in this order
 cleanup() {
     local pid
     [ -n "$tier" ] || { rm -rf "$home"; return; } # nothing was started
-    # -f: what was interrupted may still have files open.
+    # Use -f, because an interrupted benchmark may still have files open.
     "$bin/alluxio-fuse" umount -f "$mount" >/dev/null 2>&1 || umount -l "$mount" 2>/dev/null || true
     "$bin/alluxio-stop.sh" -C "$home/conf" all >/dev/null 2>&1 || true
     for pid in "${pids[@]}"; do
         kill "$pid" 2>/dev/null || continue
         timeout 5 tail --pid="$pid" -f /dev/null || kill -9 -- "-$pid" "$pid" 2>/dev/null || true
     done
-    umount -l "$peer" "$home/example" 2>/dev/null || true # unless their processes did it
+    umount -l "$peer" "$home/example" 2>/dev/null || true # in case their daemons did not unmount
     rm -rf "$home" "$tier"
 }
-# A second Ctrl-C must not cut the cleaning short.
+# A second Ctrl-C must not interrupt the cleanup.
 trap 'exit 130' INT TERM HUP
 trap 'trap "" INT TERM HUP; cleanup' EXIT
 home=$(mktemp -d /var/tmp/alluxd-bench.XXXXXX)
@@ -85,7 +88,7 @@ note() { # FIGURE VALUE
 field() { sed -n "s/.*\b$1=\([0-9.]*\).*/\1/p"; }
 resident() { awk '/VmRSS/ {print $2 / 1024}' "/proc/$1/status"; }
 wait_mounted() { timeout 20 sh -c "until mountpoint -q '$1'; do sleep 0.1; done"; }
-wait_listening() { # PORT: without connecting, which iperf3 would take for its one client
+wait_listening() { # PORT: does not connect, because iperf3 accepts only one client
     timeout 20 sh -c "until grep -qE ':$(printf %04X "$1") [0-9A-F]+:0000 0A' /proc/net/tcp /proc/net/tcp6; do sleep 0.1; done" ||
         fail "nothing listens on port $1"
 }
@@ -132,10 +135,10 @@ note_resident() { # idle|load
     note "$1_mount" "$(resident "$(pgrep -f "alluxio-fuse mount -o no_protect $mount")")"
 }
 
-# Objects on the disk of our under file system, the cache beside our tier. Every option here makes it
-# faster: Redis by a Unix socket and with its own idea of durability (now and then, in the
-# background), attributes and open files remembered, cached blocks read without their checksums,
-# uploads in the background. setsid: Ctrl-C is for this script, which ends them in order.
+# Start JuiceFS with its objects on the same disk as our UFS and its cache next to our tier. All
+# options favour speed: Redis over a Unix socket with its default durability (periodic background
+# saves), cached attributes and open files, no checksums on cached blocks, and background uploads.
+# setsid keeps Ctrl-C away from the daemons, so that this script can stop them in order.
 start_juicefs() {
     local redis=$home/redis/socket
     setsid redis-server --port 0 --unixsocket "$redis" --dir "$home/redis" >"$home/logs/redis" 2>&1 &
@@ -152,11 +155,11 @@ start_juicefs() {
         fail "juicefs mount: $(tail -n 3 "$home/logs/juicefs")"
 }
 
-# Copy NAME into JuiceFS, and wait until it is uploaded and in the cache: neither is to be measured.
+# Copy NAME into JuiceFS, and wait until it is uploaded and cached, so that neither is measured.
 fill_juicefs() { # NAME
     [ -n "$juicefs" ] || return 0
     if [ -d "$tier/native/$1" ]; then
-        mkdir "$peer/$1" # by four: one alone waits for Redis most of the time
+        mkdir "$peer/$1" # copy with four processes: a single one mostly waits for Redis
         find "$tier/native/$1" -mindepth 1 -maxdepth 1 -print0 | xargs -0 -P 4 -I{} cp -r {} "$peer/$1/"
     else
         cp "$tier/native/$1" "$peer/$1"
@@ -207,9 +210,10 @@ fio_field() { # bw|iops FIO-ARGS...
 }
 read_files() { read_tree "$1" "${2:-$1}" | field files_per_s; }
 
-measure_start() { :; } # start_node() did
+measure_start() { :; } # measured by start_node()
 
-# Ours and native: a fresh copy each time. JuiceFS: the kernel's pages dropped, its own cache full.
+# Alluxd and native reads use a fresh copy each round. JuiceFS reads from its own warm cache, with
+# the kernel's page cache dropped.
 measure_sequential() {
     local args=(bw --rw=read --bs=1m)
     cp "$mount/large" "$mount/large.$round"
@@ -241,7 +245,7 @@ measure_small() {
     note small_juicefs "$(read_files "$native" "$peer/small")"
 }
 
-# Under a new name each time: nothing is known of it, nothing cached.
+# Rename the tree each round, so that neither its metadata nor its data is cached.
 measure_epoch() {
     local name=epoch$round
     mv "$home/ufs/epoch$((round - 1))" "$home/ufs/$name"
@@ -260,11 +264,12 @@ measure_create() {
     [ -z "$juicefs" ] || note create_juicefs "$(create_files "$peer")"
 }
 
-# Beside get status, h2load and nghttpd do the same work but for the look-up: two clients with a
-# thread and a connection each and 128 requests in flight (nghttpd allows 100 unless told), a server
-# with two threads, POST of 40 bytes, an answer of 256 and trailers. What they reach depends on that
-# more than on anything else: with one connection and one thread on each side, one of the two cores
-# is idle most of the time (half the rate); without bodies and trailers they are a tenth faster.
+# The baseline for get status is h2load with nghttpd, doing the same work except for the lookup. Two
+# clients each use one thread, one connection and 128 requests in flight (nghttpd's default limit is
+# 100). The server has two threads. Each request is a POST of 40 bytes, and each reply has 256 bytes
+# and trailers. The result depends mostly on this setup: with one connection and one thread per
+# side, one of the two cores is mostly idle and the rate halves; without bodies and trailers it is
+# 10 % higher.
 measure_metadata() {
     local http count=200000
     note meta_create "$(names CreateFile "/bench$round" $count 256 | field per_s | awk '{print 2 * $1}')"
@@ -309,7 +314,7 @@ if chosen sequential random; then prepare_large; fi
 if chosen stream; then prepare_stream; fi
 if chosen small; then prepare_small; fi
 if chosen epoch; then small_tree "$home/ufs/epoch0"; fi
-sync -f "$home" # what is dirty cannot be dropped
+sync -f "$home" # dirty pages cannot be dropped
 for round in $(seq "$rounds"); do
     echo "round $round of $rounds ..." >&2
     for part in "${parts[@]}"; do

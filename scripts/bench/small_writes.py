@@ -1,10 +1,12 @@
 #!/usr/bin/python3
-"""small_writes.py ROUNDS BIN...: how many changes a second one thread makes, one after the other.
+"""small_writes.py ROUNDS BIN...: measure sequential file creations and renames per second.
 
-For each folder of binaries a node with a mount; they are asked in turn. New files by open(2), write(2) and
-close(2), for each write type and size, then renames of files that the under file system has. The journal and
-that file system are below BENCH_DISK (/var/tmp), the cache is in memory. Prints medians of ROUNDS, and behind
-each how often threads of the node went to sleep for one change: that is the same on a busy machine."""
+Starts a node with mounts for each directory of binaries, and measures the nodes alternately from
+one thread. Creates files with open(2), write(2) and close(2) for each write type and size, then
+renames a persisted file. The journal and the UFS are under BENCH_DISK (default /var/tmp), and the
+cache is in memory. Prints medians over ROUNDS. Each is followed by the node's voluntary context
+switches per operation, which do not depend on how busy the machine is.
+"""
 
 import os
 import shutil
@@ -24,7 +26,10 @@ SIZES = (1000, 110_000)
 
 
 def sleeps(binaries):
-    """How often each thread of the programs in that folder has gone to sleep. The mount's watcher wakes by the clock."""
+    """Return the voluntary context switches of each thread of the programs in @binaries.
+
+    The mount's watchdog thread is excluded, because it wakes on a timer.
+    """
     counts = {}
     for task in Path("/proc").glob("[0-9]*/task/[0-9]*"):
         try:
@@ -33,12 +38,12 @@ def sleeps(binaries):
                 if status["Name"] != "fuse-watch":
                     counts[task] = int(status["voluntary_ctxt_switches"])
         except OSError:
-            continue  # it has ended
+            continue  # the thread has exited
     return counts
 
 
 class Candidate:
-    """A node of one folder of binaries, with a mount for each write type."""
+    """A node that runs one directory of binaries, with a mount for each write type."""
 
     def __init__(self, binaries):
         self.binaries = os.environ["ALLUXD_BIN"] = os.path.realpath(binaries)
@@ -65,8 +70,8 @@ class Candidate:
         folder.mkdir()
         return folder
 
-    def often(self, step):
-        """How many a second: step(0), step(1) ...; and how often threads slept for each."""
+    def measure(self, step):
+        """Call step(0), step(1), ... Return calls per second and context switches per call."""
         before = sleeps(self.binaries)
         start, count = time.monotonic(), 0
         while time.monotonic() < start + SECONDS:
@@ -82,14 +87,14 @@ class Candidate:
             file = os.open(f"{folder}/{number}", os.O_CREAT | os.O_EXCL | os.O_WRONLY)
             os.write(file, content)
             os.close(file)
-        result = self.often(make)
+        result = self.measure(make)
         shutil.rmtree(folder)  # the cache is small
         return result
 
     def rename(self):
         folder = self.new_folder("THROUGH")
         (folder / "0").write_bytes(b"content")
-        return self.often(lambda number: os.rename(f"{folder}/{number}", f"{folder}/{number + 1}"))
+        return self.measure(lambda number: os.rename(f"{folder}/{number}", f"{folder}/{number + 1}"))
 
 
 def main():

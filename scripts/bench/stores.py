@@ -1,27 +1,32 @@
 #!/usr/bin/python3
-"""stores.py [OPTION...] [PART...]: a bucket through our mount, beside other programs that mount buckets.
+"""stores.py [OPTION...] [PART...]: compare the Alluxd mount with other programs that mount S3.
 
-    epoch    objects of 110 KiB, listed as by a data loader, and then (this is timed) read by 32 threads in a
-             shuffled order, twice; processor time for each GB, with that of the listing
-    large    one object, read in order for the first time
-    list     find(1) over a bucket of which nothing is known yet, and the memory that this takes
-    upload   cp of a file, until it is in the bucket
+    epoch    list objects of 110 KiB as a data loader does, then time 32 threads reading them in
+             shuffled order, twice; also reports CPU time per GB, including the listing
+    large    read one uncached object sequentially
+    list     run find(1) on a bucket with no cached metadata, and report the memory used
+    upload   time cp of a file until it is stored in the bucket
 
-  -r ROUNDS         2                --objects N      3000, of the epochs
-  --large MIB       512              --upload MIB     256
-  --listed N        20000 objects in directories of 1,000
-  --alone           without the other programs that mount buckets: they take long for a million objects
-  --endpoint URL    an S3 server, with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment. Without it
-                    a Ceph of one OSD is started, of 4 GiB (CEPH_SIZE is another one: scripts/ceph.sh)
+  -r ROUNDS         number of rounds (default 2)
+  --objects N       number of objects for epoch (default 3000)
+  --large MIB       object size for large (default 512)
+  --upload MIB      file size for upload (default 256)
+  --listed N        number of objects for list, in directories of 1,000 (default 20000)
+  --alone           skip the other programs, which are slow with a million objects
+  --endpoint URL    S3 server to use, with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the
+                    environment. By default, scripts/ceph.sh starts a Ceph cluster with one OSD of
+                    CEPH_SIZE (default 4 GiB)
 
-Needs root, a release build and scripts/install-deps.sh ceph bench. With these sizes it takes some 5 minutes.
-Everybody is measured in turn, in each round, with an empty cache in /dev/shm. The table has the medians, and
-the best of the others beside ours; a ratio is the median of the rounds' ratios. rclone and s3fs come from
-Debian; goofys and geesefs take part where they are on PATH, and aws for uploads.
+Requires root, a release build and scripts/install-deps.sh ceph bench. Takes about 5 minutes with
+the default sizes. Each round measures every program with an empty cache in /dev/shm. The table
+shows medians and compares Alluxd with the best other program; each ratio is the median of the
+per-round ratios. rclone and s3fs come from Debian. goofys, geesefs and (for uploads) aws are
+included if they are on PATH.
 
-http_load asks for the same objects and throws them away, curl fetches 16 ranges at a time, and "the listing
-itself" asks for page after page: what the server can do. No cache is faster than "curl to /dev/shm", which keeps what
-it gets and has no reader."""
+Three baselines show the limits of the server: http_load requests the same objects and discards
+them, curl fetches 16 ranges at a time, and "the listing itself" requests the listing page by page.
+"curl to /dev/shm" stores the data but has no reader, so it is an upper bound for any cache.
+"""
 
 import argparse
 import hashlib
@@ -56,7 +61,7 @@ PARTS = ["epoch", "large", "list", "upload"]
 
 
 class Bucket:
-    """On any S3 server, by URLs that carry their signature."""
+    """A bucket on any S3 server, accessed through presigned URLs."""
 
     def __init__(self, endpoint, key_id, secret, name):
         self.endpoint, self.key_id, self.secret, self.name = endpoint.rstrip("/"), key_id, secret, name
@@ -76,19 +81,19 @@ class Bucket:
             signature = hmac.digest(signature, word.encode(), "sha256")
         return f"{self.endpoint}{path}?{text}&X-Amz-Signature={signature.hex()}"
 
-    def ask(self, method, key="", query=None):
+    def request(self, method, key="", query=None):
         request = urllib.request.Request(self.url(method, key, query), method=method)
         with urllib.request.urlopen(request, timeout=DEADLINE_S) as answer:
             return answer.read(), answer.headers
 
     def load(self, method, keys, size=0):
-        """All at once, by http_load: its figures."""
+        """Send concurrent requests for all keys with http_load, and return its results."""
         arguments = ["-j", str(READERS), *(["-p", str(size)] if method == "PUT" else [])]
         urls = "".join(f"{self.url(method, key)}\n" for key in keys)
         return figures(run([bench("http_load"), *arguments], input=urls))
 
     def list_all(self, prefix):
-        """Page after page over one connection: how many objects there are."""
+        """List the prefix page by page over one connection, and return the number of objects."""
         server = urllib.parse.urlsplit(self.endpoint)
         kind = http.client.HTTPSConnection if server.scheme == "https" else http.client.HTTPConnection
         connection, count = kind(server.netloc, timeout=DEADLINE_S), 0
@@ -124,10 +129,10 @@ def timed(command, **options):
     return time.monotonic() - begin, out
 
 
-# --- Who mounts a bucket: each gives the mount point, and the processes that serve it ---
+# --- Mounting a bucket: each function yields the mount point and the pids that serve it ---
 
 def start_node(bucket, home, write=False):
-    """With the bucket on /s3."""
+    """Start a node with the bucket mounted on /s3."""
     options = {"alluxio.underfs.s3.endpoint": bucket.endpoint, "s3a.accessKeyId": bucket.key_id,
                "s3a.secretKey": bucket.secret}
     node = Node(home, {"alluxio.worker.ramdisk.size": "10GB",
@@ -154,7 +159,7 @@ def ours(bucket, home, write):
 
 @contextmanager
 def foreign(command, environment, home):
-    """A program that stays in the foreground, with MOUNT and CACHE among its arguments."""
+    """Mount with a foreground program. MOUNT and CACHE in its arguments are replaced by paths."""
     point, cache = home / "mnt", home / "cache"
     point.mkdir()
     cache.mkdir()
@@ -166,7 +171,7 @@ def foreign(command, environment, home):
         end = time.monotonic() + 30
         while not is_mounted(point):
             if process.poll() is not None or time.monotonic() > end:
-                sys.exit(f"stores: {command[0]} does not mount: {(home / 'log').read_text()[-1500:]}")
+                sys.exit(f"stores: {command[0]} failed to mount: {(home / 'log').read_text()[-1500:]}")
             time.sleep(0.05)
         yield point, [process.pid]
     finally:
@@ -176,7 +181,7 @@ def foreign(command, environment, home):
 
 
 def rclone(bucket):
-    """Command and environment. Without times and HEAD requests, which it makes for each object otherwise."""
+    """Return rclone's command and environment, with per-object times and HEAD requests disabled."""
     return (["rclone", "--s3-no-head", "--s3-no-check-bucket", "--s3-upload-concurrency", "8", "--s3-chunk-size", "16M"],
             {"AWS_CA_BUNDLE": "", "RCLONE_CONFIG": "/dev/null", "RCLONE_CONFIG_B_TYPE": "s3", "RCLONE_CONFIG_B_PROVIDER": "Ceph",
              "RCLONE_CONFIG_B_ENDPOINT": bucket.endpoint, "RCLONE_CONFIG_B_ACCESS_KEY_ID": bucket.key_id,
@@ -189,7 +194,7 @@ def aws_environment(bucket):
 
 
 def others(bucket):
-    """Those that are installed: name -> command and environment. Every option makes them faster."""
+    """Return {name: (command, environment)} for the installed programs, each tuned for speed."""
     program, environment = rclone(bucket)
     found = {
         "rclone": ([*program, "mount", f"B:{bucket.name}", "MOUNT", "--read-only", "--cache-dir", "CACHE",
@@ -209,7 +214,7 @@ def others(bucket):
     return {name: found[name] for name in found if shutil.which(name)}
 
 
-# --- What they are asked for ---
+# --- Workloads ---
 
 def processor_s(pids):
     ticks = 0
@@ -226,7 +231,7 @@ def peak_mib(pids):
 class Bench:
     def __init__(self, arguments, bucket, folder):
         self.sizes, self.bucket, self.folder = arguments, bucket, folder
-        self.values = {}  # figure -> who -> one value a round
+        self.values = {}  # result name -> program -> one value per round
         self.small = [f"small/{i // 250:04d}/{i:07d}" for i in range(arguments.objects)]
         self.count = 0
         self.contenders = {"ours": None, **({} if arguments.alone else others(bucket))}
@@ -307,10 +312,10 @@ class Bench:
         with self.mount(who, write=True) as (point, _):
             seconds, _ = timed(["cp", self.source(self.sizes.upload), f"{point}/uploaded"])
             self.note("upload", who, self.sizes.upload * MIB / 1e6 / seconds)
-            length = int(self.bucket.ask("HEAD", "uploaded")[1]["Content-Length"])
+            length = int(self.bucket.request("HEAD", "uploaded")[1]["Content-Length"])
             assert length == self.sizes.upload * MIB, f"{length} bytes are in the bucket"
 
-    # What the server can do, and its own clients.
+    # Baselines: the raw speed of the server, and native S3 clients.
 
     def beside_epoch(self):
         self.note("first", "http_load", self.bucket.load("GET", self.small)["per_s"])
@@ -354,7 +359,10 @@ class Bench:
     # --- The table ---
 
     def row(self, what, figure, unit, wanted, beside=None, less=False):
-        """@wanted: of the ratio to the best of the others, or to @beside; @less: few is good."""
+        """Print a row. @wanted is the target ratio to @beside, or else to the best other program.
+
+        @less means that lower values are better.
+        """
         values = self.values.get(figure, {})
         mine = values.get("ours", [])
         names = [beside] if beside else [name for name in values if name in self.contenders and name != "ours"]
@@ -371,27 +379,27 @@ class Bench:
 
     def print_table(self):
         sizes = self.sizes
-        print("| what | ours | beside | ratio to the best | wanted |\n|---|---|---|---|---|")
+        print("| what | ours | baseline | ratio to the best | target |\n|---|---|---|---|---|")
         epoch = f"{sizes.objects:,} objects of 110 KiB, {READERS} readers"
         self.row(f"first epoch, {epoch}", "first", "/s", 1.5)
         self.row("the same", "first", "/s", 0.9, "http_load")
         self.row("second epoch", "second", "/s", 10)
-        self.row("processor time for a GB of the first epoch", "cost", "s", 0.5, less=True)
-        self.row(f"one object of {sizes.large:,} MiB, in order, first time", "large", "MB/s", 0.9, "curl")
+        self.row("CPU time per GB in the first epoch", "cost", "s", 0.5, less=True)
+        self.row(f"one object of {sizes.large:,} MiB, sequential, uncached", "large", "MB/s", 0.9, "curl")
         self.row("the same", "large", "MB/s", 0.9, "curl to /dev/shm")
         self.row("the same", "large", "MB/s", 1)
-        self.row("processor time for a GB of it", "large cost", "s", 0.5, less=True)
+        self.row("CPU time per GB of that read", "large cost", "s", 0.5, less=True)
         self.row(f"alluxio fs ls -R of {sizes.listed:,} objects", "command", "s", 1.2, "the listing itself", less=True)
         self.row(f"find(1) over {sizes.listed:,} objects", "list", "s", 1.2, "the listing itself", less=True)
         self.row("the same", "list", "s", 1, less=True)
-        self.row("memory for that, at most", "list memory", "MiB", 1, less=True)
+        self.row("peak memory of that listing", "list memory", "MiB", 1, less=True)
         for beside in ("rclone copyto", "aws s3 cp"):
-            self.row(f"cp of {sizes.upload:,} MiB, until it is in the store", "upload", "MB/s", 0.8, beside)
+            self.row(f"cp of {sizes.upload:,} MiB, until it is in the bucket", "upload", "MB/s", 0.8, beside)
 
 
 @contextmanager
 def store(endpoint):
-    """Endpoint and keys."""
+    """Yield the endpoint and credentials, starting a Ceph cluster if no endpoint is given."""
     if endpoint:
         yield endpoint, os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"]
         return
@@ -405,7 +413,7 @@ def store(endpoint):
 @contextmanager
 def new_bucket(place):
     bucket = Bucket(*place, f"alluxd-bench-{os.getpid()}")
-    bucket.ask("PUT")
+    bucket.request("PUT")
     try:
         yield bucket
     finally:
@@ -428,10 +436,10 @@ def main():
         return
     parts = arguments.parts or PARTS
     if not Path(bench("http_load")).exists():
-        sys.exit("stores: no release build: scripts/build.sh release")
+        sys.exit("stores: no release build: run scripts/build.sh release")
     for tool in ("rclone", "s3fs", "curl"):
         if shutil.which(tool) is None:
-            sys.exit(f"stores: no {tool}: scripts/install-deps.sh bench")
+            sys.exit(f"stores: {tool} not found: run scripts/install-deps.sh bench")
     folder = Path(tempfile.mkdtemp(prefix="alluxd-stores-", dir="/dev/shm"))
     try:
         with store(arguments.endpoint) as place:

@@ -1,7 +1,9 @@
-# `alluxio stress` for scripts, which source this and set $bin. Each run gives one line of NAME=NUMBER, or fails.
+# Wrappers around `alluxio stress`. Scripts source this file and set $bin. Each function prints one
+# line of NAME=NUMBER pairs, or fails.
 
-# COUNT operations as calls of the leading master, on empty files in one directory. CreateFile makes them, with two calls
-# for each; the others need the same BASE. Prints op= per_s= p50_us= p99_us= p999_us= max_us=.
+# Run COUNT operations on empty files in one directory, as RPCs to the leader. CreateFile creates
+# the files, with two calls each; the other operations must use the same BASE.
+# Prints op= per_s= p50_us= p99_us= p999_us= max_us=.
 names() { # OPERATION BASE COUNT IN-FLIGHT
     local result
     result=$("$bin/alluxio" stress master --client-type AlluxioNative --write-type MUST_CACHE --target-throughput 0 \
@@ -14,9 +16,10 @@ ms, above_99 = result["statistics"]["mTimePercentileMs"], result["statistics"]["
 print("op=%s per_s=%.0f p50_us=%.0f p99_us=%.0f p999_us=%.0f max_us=%.0f"
       % (sys.argv[1], result["throughput"], *(1000 * each for each in (ms[50], ms[99], above_99[1], ms[100]))))' "$1" <<<"$result"
 }
-NAMES_DIRECTORY=files/local-task-0/fixed # below BASE
+NAMES_DIRECTORY=files/local-task-0/fixed # relative to BASE
 
-# Reads the files that NAMES has at the same paths below ROOT. Prints files= bytes= seconds= files_per_s= mb_per_s= digest=.
+# For each file under NAMES, read the file at the same relative path under ROOT.
+# Prints files= bytes= seconds= files_per_s= mb_per_s= digest=.
 read_tree() { # NAMES ROOT [OPTION...]
     local result
     result=$("$bin/alluxio" stress tree --names "$1" --local-path "$2" "${@:3}") ||

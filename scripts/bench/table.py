@@ -1,14 +1,16 @@
 #!/usr/bin/python3
-"""table.py RESULTS: the lines "figure value" of run.sh, one for each round, as a table.
+"""table.py RESULTS: print the results of run.sh, one "name value" line per round, as a table.
 
-Medians over the rounds. A ratio is the median of the rounds' ratios: the two figures of a round were
-measured one after the other, and a machine that changes its speed between rounds changes both. A row
-whose figures were not measured is left out."""
+Values are medians over the rounds. Each ratio is the median of the per-round ratios: the two values
+of a round are measured back to back, so a change in machine speed between rounds affects both. Rows
+without measurements are omitted.
+"""
 
 import statistics
 import sys
 
-# What, figure, unit, beside it (figure, label), wanted: of the ratio, or of the figure alone.
+# Title, result name, unit, baseline (result name, label), target. The target applies to the ratio,
+# or to the value itself if there is no baseline.
 ROWS = [
     ("cached file, sequential, first touch", "seq_mount", "MB/s", ("seq_native", "native"), 0.8),
     ("the same", "seq_mount", "MB/s", ("seq_juicefs", "JuiceFS"), 1),
@@ -33,9 +35,9 @@ ROWS = [
     ("master, resident when idle", "idle_master", "MiB", None, -64),
     ("worker, resident when idle", "idle_worker", "MiB", None, -64),
     ("mount, resident when idle", "idle_mount", "MiB", None, -32),
-    ("master, resident after all this", "load_master", "MiB", None, None),
-    ("worker, resident after all this", "load_worker", "MiB", None, None),
-    ("mount, resident after all this", "load_mount", "MiB", None, None),
+    ("master, resident after the run", "load_master", "MiB", None, None),
+    ("worker, resident after the run", "load_worker", "MiB", None, None),
+    ("mount, resident after the run", "load_mount", "MiB", None, None),
     ("master, start to READY=1", "start_master", "ms", None, -1000),
     ("worker, start to READY=1", "start_worker", "ms", None, -1000),
 ]
@@ -46,7 +48,7 @@ with open(sys.argv[1], encoding="ascii") as results:
         figure, value = line.split()
         values.setdefault(figure, []).append(float(value))
 
-print("| what | ours | beside | ratio | wanted |\n|---|---|---|---|---|")
+print("| what | ours | baseline | ratio | target |\n|---|---|---|---|---|")
 for what, ours, unit, beside, wanted in ROWS:
     if ours not in values or beside and beside[0] not in values:
         continue
@@ -57,7 +59,7 @@ for what, ours, unit, beside, wanted in ROWS:
         beside_text = f"{statistics.median(values[beside[0]]):,.0f} {beside[1]}"
         ratio = f"{reached:.2f}"
     if wanted:
-        below = wanted < 0  # a limit
+        below = wanted < 0  # a negative target is an upper limit
         verdict = (f"{'<' if below else '>='} {abs(wanted):,g}{' x' if beside else ''}: "
                    f"{'yes' if (reached < -wanted if below else reached >= wanted) else 'NO'}")
     print(f"| {what} | {value:,.0f} {unit} | {beside_text} | {ratio} | {verdict} |")

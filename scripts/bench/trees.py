@@ -1,13 +1,17 @@
 #!/usr/bin/python3
-"""trees.py [-r ROUNDS] [--tree DIR] [--entries N] [--bin BIN]... [read] [list]: a tree of small files through a mount.
+"""trees.py [-r ROUNDS] [--tree DIR] [--entries N] [--bin BIN]... [read] [list]
 
-read   one thread reads each file of the tree, in the order of the names and shuffled: first when nothing knows of it and
-       the kernel's caches are dropped, then again. Beside it the same without the mount, and what a file of the first
-       pass costs all daemons together in processor time. No cache can cost less than `cp -r`, which only reads each
-       file and makes it in /dev/shm.
-list   `ls -lR` of N empty files for the second time, and what the mount has in memory for each.
+Benchmark a tree of small files through a mount.
 
-Default settings, the tier in /dev/shm. Prints medians; several BIN (folders of programs) are measured in turn. Needs root."""
+read   One thread reads every file, in name order and shuffled. The first pass starts with no cached
+       metadata or data and with the kernel's caches dropped; a second pass follows. Also reports
+       native reads, and the daemons' CPU time per file in the first pass. The lower bound for any
+       cache is `cp -r`, which only reads each file and writes it to /dev/shm.
+list   Time a second `ls -lR` of N empty files, and report the mount's memory per file.
+
+Uses default settings, with the tier in /dev/shm. Prints medians. Several BIN (directories of
+binaries) are measured alternately. Requires root.
+"""
 
 import argparse
 import collections
@@ -53,7 +57,7 @@ def drop_caches():
 
 
 def read(tree, root, shuffled):
-    """Files, and how many a second."""
+    """Read the tree. Return the number of files and the files per second."""
     result = json.loads(subprocess.run([TOP / "build/release/bin/alluxio", "stress", "tree", "--names", tree, "--local-path",
                                         root, *(["--shuffle"] if shuffled else [])],
                                        check=True, capture_output=True, text=True).stdout)
@@ -65,7 +69,7 @@ def spent_s(daemon):
 
 
 def copy_s(tree):
-    """Processor time."""
+    """Return the CPU time that cp -r needs to copy the tree to /dev/shm."""
     drop_caches()
     with tempfile.TemporaryDirectory(prefix="alluxd-trees-", dir="/dev/shm") as folder:
         used = os.wait4(os.spawnlp(os.P_NOWAIT, "cp", "cp", "-r", tree, folder), 0)[2]
@@ -80,7 +84,7 @@ def measure_reading(tree, programs, way, shuffled):
         drop_caches()
         before = {name: spent_s(daemon) for name, daemon in daemons.items()}
         files, first = read(tree, mount.point, shuffled)
-        time.sleep(1.1)  # what is done afterwards counts, too; and the kernel asks again
+        time.sleep(1.1)  # include deferred work, and let the kernel's cached metadata expire
         costs = {name: (spent_s(daemon) - before[name]) / files * 1e6 for name, daemon in daemons.items()}
         second = read(tree, mount.point, shuffled)[1]
     return {"first pass /s": first, "of native cold": first / cold, **{f"{name} us": us for name, us in costs.items()},
@@ -104,8 +108,8 @@ def measure_listing(tree, entries, programs, way):
     with node_over(tree, programs) as node, mounted(node, options=WAYS[way]) as mount:
         before = resident_bytes(mount.daemon)
         first, second = list_s(mount.point), list_s(mount.point)
-        return {"first s": first, "second s": second, "of native's speed": native / second,
-                "bytes an entry": (resident_bytes(mount.daemon) - before) / entries}
+        return {"first s": first, "second s": second, "of native speed": native / second,
+                "bytes per entry": (resident_bytes(mount.daemon) - before) / entries}
 
 
 def note(case, found):
@@ -123,7 +127,7 @@ def main():
     parser.add_argument("parts", nargs="*")
     wanted = parser.parse_args()
     if set(wanted.parts) - {"read", "list"}:
-        parser.error("the parts are read and list")
+        parser.error("unknown part: expected read or list")
     cases = [(programs, way) for way in wanted.way or WAYS for programs in wanted.bin or [TOP / "build/release/bin"]]
     if "read" in (wanted.parts or ["read"]):
         for _ in range(wanted.rounds):

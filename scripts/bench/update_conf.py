@@ -1,8 +1,9 @@
 #!/usr/bin/python3
-"""update_conf.py [ROUNDS]: how soon does `alluxio fsadmin updateConf` reach everybody? As a table.
+"""update_conf.py [ROUNDS]: measure how fast `alluxio fsadmin updateConf` reaches all processes.
 
-Three masters, two workers and a mount. Counted is from the start of the command until a process has logged the new
-value, ROUNDS (30) times. Needs a release build."""
+Uses three masters, two workers and a mount. Measures the time from the start of the command until
+each process logs the new value, over ROUNDS (default 30) rounds. Requires a release build.
+"""
 
 import random
 import statistics
@@ -23,7 +24,7 @@ KEY = "alluxio.underfs.logging.threshold"
 
 
 def update(node, value, logs):
-    """Seconds until each of the logs has it."""
+    """Update the property, and return the seconds until each log shows the new value."""
     began, took = time.monotonic(), {}
     node.alluxio("fsadmin", "updateConf", f"{KEY}={value}")
 
@@ -33,7 +34,7 @@ def update(node, value, logs):
                 took[log] = time.monotonic() - began
         return len(took) == len(logs)
 
-    wait_until(all_have_it, "all have the new value", pause_s=0.005)
+    wait_until(all_have_it, "all processes have the new value", pause_s=0.005)
     return took
 
 
@@ -56,9 +57,9 @@ def main():
                 "the mount": [masters.node.directory / "fuse-mnt.log"]}
         rounds = []
         for number in range(ROUNDS):
-            time.sleep(random.uniform(0, 1))  # anywhere between two heartbeats
+            time.sleep(random.uniform(0, 1))  # start at a random point between two heartbeats
             rounds.append(update(masters.node, f"{20 + number}s", sum(logs.values(), [])))
-    print("| who | has it after | at most |\n|---|---|---|")
+    print("| process | median | maximum |\n|---|---|---|")
     for who, theirs in logs.items():
         times = [took[log] for took in rounds for log in theirs]
         print(f"| {who} | {statistics.median(times):.2f} s | {max(times):.2f} s |")

@@ -1,10 +1,11 @@
 #!/usr/bin/python3
-"""watchers.py ROUNDS BIN...: what it costs that mounts are told of each other's changes.
+"""watchers.py ROUNDS BIN...: measure the cost of cache invalidation between mounts.
 
-For each folder of binaries in turn: one thread makes files of 4 KiB, reads them in a first and a second
-pass, looks at them (stat) and removes them, with one mount, with another mount beside it, and while
-somebody looks at the same directory through that one. Prints the median of ROUNDS: microseconds for each
-file, and in brackets those of processors, of the thread and all daemons."""
+For each directory of binaries, one thread creates files of 4 KiB, reads them twice, stats them and
+removes them. It does so with one mount, with an idle second mount, and while a process polls the
+same directory through the second mount. Prints medians over ROUNDS: the elapsed microseconds per
+file and, in parentheses, the CPU microseconds of the thread and all daemons.
+"""
 
 import os
 import shutil
@@ -35,12 +36,12 @@ def read(path):
 
 
 def processor_s(daemons):
-    """Of this process and of the daemons so far."""
+    """Return the total CPU time of this process and the daemons."""
     return time.process_time() + sum(time.clock_gettime(~daemon.pid << 3 | 2) for daemon in daemons)
 
 
 def measure(folder, daemons):
-    """{what: (microseconds, those of processors)} for each file"""
+    """Return {step: (elapsed us, CPU us)}, per file."""
     os.mkdir(folder)
     paths = [f"{folder}/{number:05}" for number in range(FILES)]
     times = {}
@@ -51,12 +52,12 @@ def measure(folder, daemons):
             step(path)
         times[what] = [(end - begin) / FILES * 1e6
                        for begin, end in zip(start, (time.monotonic(), processor_s(daemons)))]
-        time.sleep(1.1 if what == "make" else 0)  # nothing is remembered
+        time.sleep(1.1 if what == "make" else 0)  # let cached metadata expire
     return times
 
 
 def run(binaries):
-    """{beside whom: measure()}"""
+    """Return {scenario: result of measure()}."""
     os.environ["ALLUXD_BIN"] = binaries
     folder = Path(tempfile.mkdtemp(prefix="alluxd-watchers-"))
     node = Node(folder)
@@ -69,10 +70,10 @@ def run(binaries):
         mounts.append(Mount(node, point="other").start())
         os.listdir(mounts[1].point)
         daemons.append(mounts[1].daemon)
-        times["another beside"] = measure(mounts[0].point / "b", daemons)
+        times["other is idle"] = measure(mounts[0].point / "b", daemons)
         (mounts[0].point / "c").mkdir()
         looking = subprocess.Popen([sys.executable, "-c", LOOK, mounts[1].point / "c"])
-        times["another looks"] = measure(mounts[0].point / "c/c", daemons)
+        times["other polls"] = measure(mounts[0].point / "c/c", daemons)
         looking.kill()
         looking.wait()
     finally:

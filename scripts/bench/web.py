@@ -1,13 +1,15 @@
 #!/usr/bin/python3
-"""web.py paint|scrape|problems [ROUNDS]: how fast the web port of a master is. Medians of ROUNDS (5), as a table.
+"""web.py paint|scrape|problems [ROUNDS]: benchmark the master's web server.
 
-paint     How soon a browser shows each page of a master with 1,000 workers and a directory of a million files: from the
-          beginning of the navigation until it has painted anything, and until it has painted what the page is about.
-          Chromium has no window, and an empty cache each time.
-scrape    The processor time that such a master needs to tell all its metrics.
-problems  How long after something has gone wrong an open page says so; and the longest of the rounds.
+paint     Time from the start of navigation to the first paint and to the main content of each page,
+          for a master with 1,000 workers and a directory of a million files. Chromium runs headless
+          and starts each page with an empty cache.
+scrape    CPU time that such a master needs to serve all its metrics.
+problems  Time until an open page reports a fault. Also prints the maximum.
 
-Needs a release build, 2 GB of memory, and but for scrape `chromium`."""
+Prints medians over ROUNDS (default 5). Requires a release build and 2 GB of memory. paint and
+problems also require `chromium`.
+"""
 
 import os
 import random
@@ -32,13 +34,13 @@ from masters import Masters  # noqa: E402
 from test_web import serving  # noqa: E402
 
 WORKERS, FILES = 1000, 1_000_000
-STORE_FILES = 10_000  # those that workers_bench has blocks of
+STORE_FILES = 10_000  # the files whose blocks workers_bench reports
 LARGE = "%2Flarge%2Ffiles%2Flocal-task-0%2Ffixed"
 PAGES = {"overview": "overview", "browse, a million entries": f"browse?path={LARGE}",
-         "browse, its end": f"browse?path={LARGE}&offset={FILES - 50}", "workers": "workers",
+         "browse, last page": f"browse?path={LARGE}&offset={FILES - 50}", "workers": "workers",
          "mounts": "mounts", "jobs": "jobs", "masters": "masters", "cached files": "data", "metrics": "metrics",
          "configuration": "configuration", "log": "logs"}
-SCRAPES = 100  # in a round
+SCRAPES = 100  # per round
 NOTE_CONTENT = """new MutationObserver((_, all) => {
     if (document.querySelector("main > :not(noscript)")) {
         all.disconnect();
@@ -50,7 +52,7 @@ FIRST_PAINT = "performance.getEntriesByName('first-contentful-paint')[0]"
 
 class TimingBrowser(Browser):
     def times(self, url):
-        """(first paint, content) of a page."""
+        """Return the times to the first paint and to the content of a page, in milliseconds."""
         context = self.open(url, NOTE_CONTENT)
         deadline = time.monotonic() + 60
         while not self.evaluate(f"!!(window.shown && {FIRST_PAINT})"):
@@ -78,7 +80,7 @@ def bench(name, master, *arguments):
 
 
 def create_files(master, base):
-    """The command that makes FILES of them, in one directory below the base."""
+    """Return the command that creates FILES files in one directory under @base."""
     return [binaries() / "alluxio", "stress", "master", f"-Dalluxio.master.rpc.addresses={master.master_address}",
             "--operation=CreateFile", "--client-type=AlluxioNative", "--write-type=MUST_CACHE", "--target-throughput=0",
             f"--stop-count={FILES}", f"--fixed-count={FILES}", f"--base={base}"]
@@ -101,7 +103,7 @@ def large_master(folder, ends):
     node.start_master()
     subprocess.run(create_files(node, "/large"), check=True, stdout=subprocess.DEVNULL)
     start(ends, *bench("workers_bench", node, WORKERS, 100, 3600))
-    wait_until(lambda: web_json(node.web_port, "master/worker_count") == WORKERS, "all workers are there", 300, 1)
+    wait_until(lambda: web_json(node.web_port, "master/worker_count") == WORKERS, "all workers have registered", 300, 1)
     return node
 
 
@@ -119,15 +121,15 @@ def paint(folder, ends, rounds):
 
 
 def processor_ms(pid):
-    """Of all its threads, also those that have ended."""
+    """Return the CPU time of a process, including threads that have exited."""
     fields = Path(f"/proc/{pid}/stat").read_text(encoding="ascii").rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) * 1000 / os.sysconf("SC_CLK_TCK")
 
 
 def scrape(folder, ends, rounds):
-    """What the heartbeats of the workers cost meanwhile is counted, too."""
+    """Measure the CPU time per scrape. It includes the worker heartbeats handled meanwhile."""
     node = large_master(folder, ends)
-    print("| page | length | processor time of the master |\n|---|---|---|")
+    print("| page | length | master CPU time |\n|---|---|---|")
     for page in ("/metrics/prometheus/", "/metrics/json/"):
         figures = []
         for _ in range(rounds):
@@ -139,7 +141,7 @@ def scrape(folder, ends, rounds):
         print(f"| `{page}` | {length / 1000:.0f} KB | {statistics.median(figures):.1f} ms |")
 
 
-# --- What goes wrong: each has begun to when it yields, and is well again afterwards ---
+# --- Faults: each context manager injects a fault on entry and repairs it on exit ---
 
 @contextmanager
 def killed_worker(masters):
@@ -157,7 +159,7 @@ def full_tier(masters):
 
 
 @contextmanager
-def standing_still(process):
+def paused(process):
     process.send_signal(signal.SIGSTOP)
     try:
         yield
@@ -167,23 +169,23 @@ def standing_still(process):
 
 @contextmanager
 def slow_standby(masters):
-    """It runs for a hundredth of the time, while files are made."""
+    """Let a standby run for only 1 % of the time while files are created."""
     leader, process, over = masters.leader(), masters.standbys()[0].master.process, threading.Event()
 
-    def hold_up():
+    def throttle():
         while not over.is_set():
-            with standing_still(process):
+            with paused(process):
                 time.sleep(0.2)
             time.sleep(0.002)
 
     with ExitStack() as ends:
-        # Few at a time: changes that come together are one entry of the journal.
+        # Use few threads, because concurrent changes are batched into one journal entry.
         start(ends, *create_files(leader, f"/{time.time()}"), "--threads=16")
-        thread = threading.Thread(target=hold_up)
+        thread = threading.Thread(target=throttle)
         thread.start()
         ends.callback(thread.join)
         ends.callback(over.set)
-        wait_until(lambda: master_metric(leader, "JournalLagEntries") > 1000, "it is behind")
+        wait_until(lambda: master_metric(leader, "JournalLagEntries") > 1000, "the standby lags")
         yield
 
 
@@ -203,22 +205,23 @@ def problems(folder, ends, rounds):
     browser.open(f"http://127.0.0.1:{masters.leader().web_port}/#/configuration", NOTE_CONTENT)
     faults = {"a worker is killed": (lambda: killed_worker(masters), "No heartbeat from"),
               "a tier is full": (lambda: full_tier(masters), "% full: the least used"),
-              "a store stands still": (lambda: standing_still(store), "The store of /web"),
-              "a standby stands still": (lambda: standing_still(masters.standbys()[0].master.process), "is unreachable."),
+              "a UFS hangs": (lambda: paused(store), "The UFS mounted at /web"),
+              "a standby hangs": (lambda: paused(masters.standbys()[0].master.process), "is unreachable."),
               "a standby is slow": (lambda: slow_standby(masters), "changes behind")}
 
-    def says(text):
+    def page_shows(text):
         return text in (browser.evaluate("document.getElementById('problems')?.textContent") or "")
 
-    print("| what | shown after | at most |\n|---|---|---|")
+    print("| fault | median | maximum |\n|---|---|---|")
     for what, (fault, text) in faults.items():
         times = []
         for _ in range(rounds):
-            wait_until(lambda: not says(text), "all is well", pause_s=0.05)
-            time.sleep(random.uniform(0, 2))  # anywhere between two of the page's questions
+            wait_until(lambda: not page_shows(text), "the problem is cleared", pause_s=0.05)
+            # Start at a random point between two polls of the page.
+            time.sleep(random.uniform(0, 2))
             with fault():
                 began = time.monotonic()
-                wait_until(lambda: says(text), what, pause_s=0.05)
+                wait_until(lambda: page_shows(text), what, pause_s=0.05)
                 times.append(time.monotonic() - began)
         print(f"| {what} | {statistics.median(times):.1f} s | {max(times):.1f} s |", flush=True)
 

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# scripts/bench/workers.sh [WORKERS [BLOCKS [SECONDS]]]   a master with 1,000 workers of 100,000 blocks each
+# scripts/bench/workers.sh [WORKERS [BLOCKS [SECONDS]]]   benchmark a master with many workers
 #
-# Starts a master of its own over sparse files that have so many blocks, and workers_bench, which plays the workers.
-# Prints how long all take to register, and then the master's processor time and memory while they send their
-# heartbeats, for SECONDS (30). Needs a release build and, for the defaults, 4 GB of memory.
+# Starts its own master over sparse files, and runs workers_bench to simulate WORKERS (default
+# 1,000) workers with BLOCKS (default 100,000) blocks each. Prints the time until all have
+# registered, and then the master's CPU time and memory during SECONDS (default 30) of heartbeats.
+# Requires a release build and, with the defaults, 4 GB of memory.
 set -eu
 workers=${1:-1000} blocks=${2:-100000} seconds=${3:-30} files=10000
 . "$(dirname "$0")/master/home.sh"
@@ -24,4 +25,4 @@ ulimit -n "$(ulimit -Hn)"
 "$bin/alluxio-master" >"$home/master.log" 2>&1 &
 pids=($!)
 "$bench/workers_bench" "$workers" "$blocks" "$seconds" "${pids[0]}" ||
-    { tail -n 5 "$home/master.log" >&2; fail "it did not go well"; }
+    { tail -n 5 "$home/master.log" >&2; fail "workers_bench failed"; }

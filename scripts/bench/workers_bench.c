@@ -1,12 +1,15 @@
-/* workers_bench [-C DIR] [-Dk=v] WORKERS BLOCKS SECONDS [PID]: so many workers in one program, as a master sees them.
+/* Usage: workers_bench [-C DIR] [-Dk=v] WORKERS BLOCKS SECONDS [PID]
  *
- * The blocks are those of 10,000 files in the root of the namespace; each worker has some of every file. All start at once: each asks for its id and for its turn, and registers by a stream, with the
- * pauses of a real one. Then each sends its heartbeat and asks for the pinned files, once in
- * alluxio.worker.block.heartbeat.interval, for SECONDS after the last one has registered. Each heartbeat tells of
- * CHANGES blocks that came, and of as many that went. PID is the master's: then its processor time and memory are
- * printed, too.
+ * Simulate many workers against one master. Each worker is a thread with its own connection. The
+ * blocks belong to 10,000 files in the root of the namespace, and each worker has some blocks of
+ * every file.
  *
- * Each worker is a thread with a connection of its own. */
+ * All workers start at once. Each obtains its id and a registration lease, with the same backoff as
+ * a real worker, and registers through a stream. It then sends a heartbeat and fetches the pinned
+ * files every alluxio.worker.block.heartbeat.interval, until SECONDS after the last worker has
+ * registered. Each heartbeat reports CHANGES added blocks and as many removed blocks.
+ *
+ * If the master's PID is given, its CPU time and memory are also printed. */
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -42,11 +45,11 @@ static uint64_t worker_count, block_count;
 static Alluxio__Grpc__ConfigProperty configs[CONFIGS_MAX], *config_list[CONFIGS_MAX];
 static size_t config_count;
 static uint64_t began_ns;
-static _Atomic unsigned registered, beats, again;
+static _Atomic unsigned registered, beats, commands;
 static _Atomic uint64_t beat_ns, beat_max_ns;
 static _Atomic bool stopping;
 
-static void stop_for(const char *what, const struct alx_error *err)
+static void die(const char *what, const struct alx_error *err)
 {
     (void)fprintf(stderr, "workers_bench: %s: %s\n", what, err->message);
     exit(1);
@@ -64,13 +67,13 @@ static double seconds_since(uint64_t since_ns)
     return (double)(clock_mono_ns(clock_real()) - since_ns) / 1e9;
 }
 
-/* --- What is there --- */
+/* --- Files and blocks --- */
 
 struct file {
     uint64_t container, blocks;
 };
 
-static bool take_file(void *context, const struct alx_status *status)
+static bool record_file(void *context, const struct alx_status *status)
 {
     struct file *file = context;
 
@@ -79,8 +82,8 @@ static bool take_file(void *context, const struct alx_status *status)
     return true;
 }
 
-/* The files are 0000, 0001 ... A listing of them all would name each of their blocks. So only some are looked at:
- * the master numbers what it finds in a directory in order of name. */
+/* Find the ids of the files 0000, 0001, ... A full listing would include every block, so check only
+ * a sample. This works because the master assigns ids to a directory's entries in name order. */
 static void find_files(void)
 {
     struct alx_list_options load = {.load_metadata_only = true,
@@ -89,8 +92,8 @@ static void find_files(void)
     struct alx_fs *fs;
 
     if (alx_fs_open(alx_conf_wrap(conf), &fs, &err) != ALX_OK ||
-        alx_fs_list(fs, "/", &load, take_file, &(struct file){0}, &err) != ALX_OK) {
-        stop_for("loading the files", &err);
+        alx_fs_list(fs, "/", &load, record_file, &(struct file){0}, &err) != ALX_OK) {
+        die("loading the files", &err);
     }
     for (unsigned i = 0; i < FILES; i += FILES / 4 - 1) {
         struct alx_status *status;
@@ -99,23 +102,23 @@ static void find_files(void)
 
         (void)snprintf(path, sizeof(path), "/%04u", i);
         if (alx_fs_get_status(fs, path, ALX_SYNC_DEFAULT, &status, &err) != ALX_OK) {
-            stop_for(path, &err);
+            die(path, &err);
         }
-        (void)take_file(&file, status);
+        (void)record_file(&file, status);
         alx_status_free(status);
         first_container = i == 0 ? file.container : first_container;
         file_blocks = file.blocks;
         if (file.container != first_container + i ||
             FILES * file_blocks < worker_count * block_count) {
             (void)alx_fail(&err, ALX_INVALID_ARGUMENT,
-                           "not a file of enough blocks, or not numbered in order: workers.sh");
-            stop_for(path, &err);
+                           "too few blocks, or file ids out of order: use workers.sh");
+            die(path, &err);
         }
     }
     alx_fs_close(fs);
 }
 
-/* The n-th block of a worker. */
+/* Return the id of a worker's n-th block. */
 static int64_t block_of(uint64_t worker, uint64_t n)
 {
     uint64_t index = n * worker_count + worker;
@@ -155,7 +158,7 @@ static const ProtobufCMessage *call(struct one *one, const char *path,
 
     if (rpc_channel_unary(one->channel, path, request, CALL_MS, type, arena, &reply, &err) !=
         ALX_OK) {
-        stop_for(path, &err);
+        die(path, &err);
     }
     return reply;
 }
@@ -179,7 +182,7 @@ static void get_id(struct one *one, struct arena *arena)
                   ->workerid;
 }
 
-static void wait_for_turn(struct one *one, struct arena *arena)
+static void acquire_register_lease(struct one *one, struct arena *arena)
 {
     Alluxio__Grpc__Block__GetRegisterLeasePRequest request =
         ALLUXIO__GRPC__BLOCK__GET_REGISTER_LEASE_PREQUEST__INIT;
@@ -245,17 +248,17 @@ static void send_blocks(struct one *one)
                         &err) != ALX_OK ||
         rpc_stream_send(stream, &request.base, CALL_MS, &err) != ALX_OK ||
         rpc_stream_recv(stream, CALL_MS, &answer, &err) != ALX_OK) {
-        stop_for("RegisterWorkerStream", &err);
+        die("RegisterWorkerStream", &err);
     }
     free(ids.blockid);
     rpc_stream_half_close(stream);
     if (rpc_stream_recv(stream, CALL_MS, &answer, &err) != ALX_OK) {
-        stop_for("RegisterWorkerStream", &err);
+        die("RegisterWorkerStream", &err);
     }
     rpc_stream_close(stream);
 }
 
-static void beat(struct one *one, uint64_t turn, struct arena *arena)
+static void send_heartbeat(struct one *one, uint64_t round_number, struct arena *arena)
 {
     Alluxio__Grpc__Block__BlockHeartbeatPRequest request =
         ALLUXIO__GRPC__BLOCK__BLOCK_HEARTBEAT_PREQUEST__INIT;
@@ -279,9 +282,10 @@ static void beat(struct one *one, uint64_t turn, struct arena *arena)
     char tier[] = "MEM";
     const Alluxio__Grpc__Block__BlockHeartbeatPResponse *reply;
 
-    for (uint64_t i = 0; i < CHANGES; i++) { /* what went the last time comes back */
-        removed[i] = block_of(one->number, (turn * CHANGES + i) % block_count);
-        added[i] = block_of(one->number, ((turn + block_count - 1) * CHANGES + i) % block_count);
+    for (uint64_t i = 0; i < CHANGES; i++) { /* re-add the blocks removed last time */
+        removed[i] = block_of(one->number, (round_number * CHANGES + i) % block_count);
+        added[i] =
+            block_of(one->number, ((round_number + block_count - 1) * CHANGES + i) % block_count);
     }
     place.tieralias = place.mediumtype = used.key = capacity.key = tier;
     used.has_value = capacity.has_value = true;
@@ -304,27 +308,27 @@ static void beat(struct one *one, uint64_t turn, struct arena *arena)
     request.options = &options;
     reply = (const void *)call(one, WORKERS "BlockHeartbeat", &request.base,
                                &alluxio__grpc__block__block_heartbeat_presponse__descriptor, arena);
-    again += reply->command->commandtype != ALLUXIO__GRPC__COMMAND_TYPE__Nothing;
+    commands += reply->command->commandtype != ALLUXIO__GRPC__COMMAND_TYPE__Nothing;
     (void)call(one, "/alluxio.grpc.file.FileSystemMasterWorkerService/GetPinnedFileIds", &pins.base,
                &alluxio__grpc__file__get_pinned_file_ids_presponse__descriptor, arena);
 }
 
-static void *run(void *context)
+static void *run_worker(void *context)
 {
     int64_t interval_ms = conf_ms(conf, CONF_ALLUXIO_WORKER_BLOCK_HEARTBEAT_INTERVAL);
     struct arena *arena = arena_new(ARENA_BYTES);
     struct one *one = context;
 
     get_id(one, arena);
-    wait_for_turn(one, arena);
+    acquire_register_lease(one, arena);
     send_blocks(one);
     registered++;
-    for (uint64_t turn = 1; !stopping; turn++) {
+    for (uint64_t round_number = 1; !stopping; round_number++) {
         uint64_t since_ns = clock_mono_ns(clock_real()), took_ns, most_ns;
 
         arena_free(arena);
         arena = arena_new(ARENA_BYTES);
-        beat(one, turn, arena);
+        send_heartbeat(one, round_number, arena);
         took_ns = clock_mono_ns(clock_real()) - since_ns;
         beats++;
         beat_ns += took_ns;
@@ -338,32 +342,32 @@ static void *run(void *context)
     return NULL;
 }
 
-/* --- All of them --- */
+/* --- All workers --- */
 
-static void start(struct one *one)
+static void start_worker(struct one *one)
 {
     struct rpc_channel_options options = {
         .address = {.host = conf_string(conf, CONF_ALLUXIO_MASTER_HOSTNAME),
                     .port = (uint16_t)conf_int(conf, CONF_ALLUXIO_MASTER_RPC_PORT)},
-        .group = RPC_GROUP_STREAMING, /* a connection of its own */
+        .group = RPC_GROUP_STREAMING, /* use a dedicated connection */
     };
     pthread_attr_t attributes;
     struct alx_error err;
 
     if (rpc_channel_new(client, &options, &one->channel, &err) != ALX_OK) {
-        stop_for("connecting", &err);
+        die("connecting", &err);
     }
     (void)pthread_attr_init(&attributes);
     (void)pthread_attr_setstacksize(&attributes, STACK_BYTES);
-    if (pthread_create(&one->thread, &attributes, run, one) != 0) {
-        (void)alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "no more threads");
-        stop_for("starting a worker", &err);
+    if (pthread_create(&one->thread, &attributes, run_worker, one) != 0) {
+        (void)alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "cannot create a thread");
+        die("starting a worker", &err);
     }
     (void)pthread_attr_destroy(&attributes);
 }
 
-/* Of the master, so far. 0: unknown. */
-static double processor_s(pid_t pid)
+/* Return the CPU time of process @pid in seconds, or 0 if it is unknown. */
+static double cpu_seconds(pid_t pid)
 {
     struct timespec time = {0};
     clockid_t clock;
@@ -413,16 +417,16 @@ int main(int argc, char **argv)
     all = calloc(worker_count, sizeof(*all));
     if (all == NULL || conf_load(&args, &conf, &err) != ALX_OK ||
         rpc_client_new(conf, 1, &client, &err) != ALX_OK) {
-        stop_for("starting", &err);
+        die("starting", &err);
     }
     find_files();
     conf_for_each(conf, true, add_config, NULL);
     (void)printf("before: memory_mib=%lu\n", resident_mib(pid));
     began_ns = clock_mono_ns(clock_real());
-    begin_s = processor_s(pid);
+    begin_s = cpu_seconds(pid);
     for (uint64_t i = 0; i < worker_count; i++) {
         all[i].number = i;
-        start(&all[i]);
+        start_worker(&all[i]);
     }
     while (registered < worker_count) {
         pause_ms(10);
@@ -432,24 +436,24 @@ int main(int argc, char **argv)
         }
     }
     (void)printf("registered=%u seconds=%.1f master_processor_s=%.1f memory_mib=%lu\n", registered,
-                 seconds_since(began_ns), processor_s(pid) - begin_s, resident_mib(pid));
-    pause_ms(2000); /* they do not all beat at the same time then */
+                 seconds_since(began_ns), cpu_seconds(pid) - begin_s, resident_mib(pid));
+    pause_ms(2000); /* let the heartbeats spread out */
     begun = beats;
     beat_ns = beat_max_ns = 0;
-    begin_s = processor_s(pid);
+    begin_s = cpu_seconds(pid);
     began_ns = clock_mono_ns(clock_real());
     pause_ms((int64_t)(seconds * 1000));
-    used_s = processor_s(pid) - begin_s;
+    used_s = cpu_seconds(pid) - begin_s;
     seconds = seconds_since(began_ns);
     begun = beats - begun;
     (void)printf("heartbeats_per_s=%.0f mean_ms=%.2f max_ms=%.1f commands=%u "
                  "master_processor_percent=%.1f memory_mib=%lu\n",
                  begun / seconds, (double)beat_ns / 1e6 / (begun + 1), (double)beat_max_ns / 1e6,
-                 again, 100 * used_s / seconds, resident_mib(pid));
+                 commands, 100 * used_s / seconds, resident_mib(pid));
     stopping = true;
     for (uint64_t i = 0; i < worker_count; i++) {
         (void)pthread_join(all[i].thread, NULL);
     }
     rpc_client_free(client);
-    return again == 0 ? 0 : 1;
+    return commands == 0 ? 0 : 1;
 }

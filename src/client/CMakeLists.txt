@@ -1,7 +1,7 @@
 alx_library(alx_client alx_rpc alx_net alx_conf alx_metrics alx_proto)
 
-# What programs outside this tree link with. Only alx_* is visible: the libraries inside are ours
-# to change.
+# The shared library for external programs. It exports only alx_* symbols, so that the internal
+# libraries can change freely.
 if(NOT ALLUXD_SANITIZE)
     add_library(alluxd SHARED $<TARGET_OBJECTS:alx_client>)
     target_link_libraries(alluxd PRIVATE alx_flags alx_rpc alx_net alx_conf alx_metrics alx_proto)

@@ -1,7 +1,7 @@
 alx_library(alx_fuse alx_client PkgConfig::fuse3 PkgConfig::liburing)
 alx_program(alluxio-fuse alx_fuse)
 
-# For /etc/fstab with the type alluxio-fuse: mount(8) looks for this name.
+# mount(8) looks for a helper of this name for /etc/fstab entries of type alluxio-fuse.
 install(CODE "
     file(MAKE_DIRECTORY \$ENV{DESTDIR}${CMAKE_INSTALL_FULL_SBINDIR})
     file(CREATE_LINK ${CMAKE_INSTALL_FULL_BINDIR}/alluxio-fuse

@@ -64,7 +64,7 @@ def test_prints_the_results_table_and_stops(quickstart):
     assert code == 0, out
     assert f"{quickstart.data}: 7 files, " in out and "checksums equal" in out
     for row in ("native, warm", "mount, first pass", "mount, second pass (cached)",
-                "read-only mount, the same"):
+                "read-only mount (cached)"):
         assert any(line.startswith(row) for line in out.splitlines()), out
     assert "served from the cache: 100.00 %" in out
     for path in quickstart.data.rglob("f *"):
@@ -112,10 +112,10 @@ def test_options_are_removed_from_the_command_line(quickstart, tmp_path):
 
 def test_missing_or_empty_directory_is_rejected(quickstart, tmp_path):
     code, out = quickstart.run("/nosuch")
-    assert code == 1 and out == "quickstart: /nosuch is not a directory that can be read\n"
+    assert code == 1 and out == "quickstart: /nosuch is not a readable directory\n"
     (tmp_path / "empty").mkdir()
     code, out = quickstart.run(str(tmp_path / "empty"))
-    assert code == 1 and out == f"quickstart: {tmp_path}/empty holds no files to read\n"
+    assert code == 1 and out == f"quickstart: {tmp_path}/empty contains no files\n"
     assert quickstart.nothing_left()
 
 

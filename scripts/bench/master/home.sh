@@ -1,5 +1,5 @@
-# What the benchmarks that run masters by themselves begin with (they source this): where the programs are, and
-# a folder, $home, that is gone at the end with the masters in ${pids[@]}.
+# Common setup, sourced by the benchmarks that run only masters. Defines the paths of the programs
+# and a temporary directory, $home. On exit, kills the masters in ${pids[@]} and removes $home.
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 bin=$top/build/release/bin bench=$top/build/release/bench
 . "$top/scripts/bench/stress.sh"
@@ -14,7 +14,7 @@ cleanup() {
 }
 trap cleanup EXIT
 
-new_home() { # instead of the last one
+new_home() { # replaces the previous $home
     cleanup
     home=$(mktemp -d "/var/tmp/alluxd-$name.XXXXXX")
     mkdir "$home/ufs"

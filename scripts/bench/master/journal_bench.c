@@ -1,25 +1,25 @@
-/* What the master's state machine and its journal do by themselves, without network.
+/* Benchmark the master's state machine and journal in isolation, without the network.
  *
- *   journal_bench memory FILES           create FILES files as `state` does, in one change each, and
- *                                        delete them: bytes per file, and what stays
- *   journal_bench state FILES [A_DIRECTORY [FOLDER [MIB]]]
- *                                        create FILES files by commands, A_DIRECTORY (1,000) in
- *                                        each directory, with names of 16 characters and one block
- *                                        that a worker holds; then look up, list, save, load,
- *                                        delete: times per operation, bytes per file. On the heap,
- *                                        or with a ROCKS metastore in FOLDER (what is there is
- *                                        deleted) that has MIB of memory for its caches and
- *                                        buffers; then without block locations, which are no part
- *                                        of it
- *   journal_bench open FOLDER [METASTORE]
- *                                        open what `log` has left, as a master that starts, and end
- *                                        as one that is killed
- *   journal_bench log FOLDER IN_FLIGHT CHANGES [METASTORE]
- *                                        format a journal in FOLDER (what is there is deleted),
- *                                        propose CHANGES creations with IN_FLIGHT waiting: changes
- *                                        per second, each synced; then open it again and time that.
- *                                        METASTORE: the folder of a ROCKS metastore
- */
+ * journal_bench memory FILES
+ *     Create FILES files as `state` does, but with one change each, and delete them. Print
+ *     the bytes per file and the memory that remains.
+ *
+ * journal_bench state FILES [PER_DIRECTORY [FOLDER [MIB]]]
+ *     Create FILES files by applying commands, PER_DIRECTORY (default 1,000) in each
+ *     directory. Each has a 16-character name and one block on a worker. Then look up, list,
+ *     save, load and delete them. Print the time per operation and the bytes per file.
+ *     With FOLDER (which is erased), use a ROCKS metastore there instead of the heap, with
+ *     MIB of memory for caches and buffers. Block locations are then omitted, because they
+ *     are not part of the metastore.
+ *
+ * journal_bench open FOLDER [METASTORE]
+ *     Open a journal written by `log`, as a starting master does, and exit without closing
+ *     it, as a killed master does.
+ *
+ * journal_bench log FOLDER IN_FLIGHT CHANGES [METASTORE]
+ *     Format a journal in FOLDER (which is erased) and propose CHANGES file creations,
+ *     IN_FLIGHT at a time. Print the synced changes per second and the time to reopen the
+ *     journal. METASTORE is the directory of a ROCKS metastore. */
 #include <inttypes.h>
 #include <malloc.h>
 #include <pthread.h>
@@ -59,8 +59,8 @@ static uint64_t now_ns(void)
     return clock_mono_ns(clock_real());
 }
 
-/* `state` has one thread and waits for nothing, so its times are the processor's own: what else
- * runs on the machine changes them little. */
+/* Return the process's CPU time. `state` is single-threaded and never waits, so it measures CPU
+ * time, which other load on the machine barely affects. */
 static uint64_t cpu_ns(void)
 {
     struct timespec now;
@@ -196,7 +196,7 @@ static size_t pack_reap(uint8_t *out)
 
 static struct arena *arena;
 static uint64_t files_per_directory = 1000;
-static struct metastore_rocks_options rocks; /* folder NULL: on the heap */
+static struct metastore_rocks_options rocks; /* folder is NULL for the heap metastore */
 
 static struct namespace *new_namespace(void)
 {
@@ -206,16 +206,16 @@ static struct namespace *new_namespace(void)
 
     if (namespace_new(&options, &ns, &error) != ALX_OK ||
         namespace_clear(ns, (struct namespace_position){0}, &error) != ALX_OK) {
-        die("a new namespace", &error);
+        die("creating a namespace", &error);
     }
     return ns;
 }
 
-#define HOT_BYTES 350u /* an inode and its edge among the hot records */
+#define HOT_BYTES 350u /* memory for a cached inode and its edge */
 
-/* A third for hot inodes, a third for RocksDB's caches, a third for what waits to be written: each
- * of the tables has up to four buffers. */
-static void allow_memory(uint64_t bytes)
+/* Split the memory equally between hot inodes, RocksDB's caches and write buffers. Each table has
+ * up to four write buffers. */
+static void set_memory_limit(uint64_t bytes)
 {
     rocks.hot.records_max = bytes / 3 / HOT_BYTES;
     rocks.inodes.cache_bytes = bytes * 2 / 9;
@@ -232,7 +232,7 @@ static uint64_t peak_bytes(void)
     return (uint64_t)usage.ru_maxrss << 10;
 }
 
-/* As the journal does under load: so many changes under one lock. */
+/* Number of changes applied per lock acquisition, as in the journal under load. */
 #define GROUP 64u
 static unsigned in_group;
 
@@ -301,13 +301,13 @@ static void make_files(struct namespace *ns, struct block_locations *blocks, uin
         }
         if (rocks.folder == NULL &&
             !block_locations_add(blocks, id_block(container, 0), (struct block_replica){1, 0})) {
-            die("a block's location: out of memory", NULL);
+            die("adding a block location: out of memory", NULL);
         }
     }
     end_group(ns);
 }
 
-static void look_up(struct namespace *ns, uint64_t files, uint64_t times)
+static void look_up_files(struct namespace *ns, uint64_t files, uint64_t times)
 {
     for (uint64_t i = 0; i < times; i++) {
         uint64_t file = hash_u64(i) % files;
@@ -368,7 +368,7 @@ static enum alx_code load_source(void *context, void *data, size_t bytes, struct
     struct source *source = context;
 
     if (bytes > source->saved->length_bytes - source->at) {
-        return alx_fail(err, ALX_DATA_LOSS, "the end");
+        return alx_fail(err, ALX_DATA_LOSS, "unexpected end of data");
     }
     memcpy(data, source->saved->data + source->at, bytes);
     source->at += bytes;
@@ -388,10 +388,10 @@ static void save_and_load(struct namespace *ns, uint64_t files)
     if (!namespace_save(ns, save_sink, &saved)) {
         die("saving", NULL);
     }
-    printf("save:      %8.2f s, %" PRIu64 " bytes a file\n", cpu_seconds_since(start),
+    printf("save:      %8.2f s, %" PRIu64 " bytes per file\n", cpu_seconds_since(start),
            saved.length_bytes / files);
     if (namespace_new(NULL, &copy, &error) != ALX_OK) {
-        die("a new namespace", &error);
+        die("creating a namespace", &error);
     }
     start = cpu_ns();
     if (namespace_load(copy, load_source, &source, &error) != ALX_OK) {
@@ -444,7 +444,8 @@ static void forget_blocks(struct block_locations *blocks)
     block_locations_sweep(blocks, retired);
 }
 
-/* What both runs begin with: files, and the memory that they take. Returns what was resident before. */
+/* Create the files and print their memory use. Return the resident size from before the
+ * creation. */
 static uint64_t begin_state(struct namespace *ns, struct block_locations *blocks, uint64_t files,
                             enum kind kind)
 {
@@ -454,22 +455,22 @@ static uint64_t begin_state(struct namespace *ns, struct block_locations *blocks
     uint64_t start;
 
     if (blocks == NULL) {
-        die("no memory", NULL);
+        die("out of memory", NULL);
     }
     (void)apply(ns, packed, pack_root(packed));
     end_group(ns);
     before = resident_bytes();
     start = cpu_ns();
     make_files(ns, blocks, files, kind);
-    printf("create:    %8.2f us a file%s\n", cpu_seconds_since(start) * 1e6 / (double)files,
+    printf("create:    %8.2f us per file%s\n", cpu_seconds_since(start) * 1e6 / (double)files,
            kind == NEW_FILE ? " (create and complete)" : "");
     namespace_counts(ns, &counts);
-    printf(
-        "memory:    %8.1f bytes a file resident: %.1f for the inode with its name and entry, %.1f "
-        "for where its block is\n",
-        (double)(resident_bytes() - before) / (double)files,
-        (double)counts.heap_bytes / (double)files,
-        (double)block_locations_bytes(blocks) / (double)files);
+    printf("memory:    %8.1f bytes per file resident: %.1f for the inode with its name and entry, "
+           "%.1f "
+           "for its block location\n",
+           (double)(resident_bytes() - before) / (double)files,
+           (double)counts.heap_bytes / (double)files,
+           (double)block_locations_bytes(blocks) / (double)files);
     (void)fflush(stdout);
     return before;
 }
@@ -482,7 +483,7 @@ static void end_state(struct namespace *ns, struct block_locations *blocks, uint
 
     delete_all(ns, files);
     forget_blocks(blocks);
-    printf("delete:    %8.2f us a file\n", cpu_seconds_since(start) * 1e6 / (double)files);
+    printf("delete:    %8.2f us per file\n", cpu_seconds_since(start) * 1e6 / (double)files);
     (void)malloc_trim(0);
     namespace_counts(ns, &counts);
     printf("memory:    %8.1f MiB left by the metastore's count, %.1f MiB resident more than at "
@@ -510,12 +511,12 @@ static int run_state(uint64_t files)
     uint64_t before = begin_state(ns, blocks, files, NEW_FILE);
     uint64_t start = cpu_ns();
 
-    look_up(ns, files, lookups);
+    look_up_files(ns, files, lookups);
     printf("look up:   %8.2f us (random paths of two names)\n",
            cpu_seconds_since(start) * 1e6 / (double)lookups);
     start = cpu_ns();
     list_all(ns, files);
-    printf("list:      %8.2f us a file\n", cpu_seconds_since(start) * 1e6 / (double)files);
+    printf("list:      %8.2f us per file\n", cpu_seconds_since(start) * 1e6 / (double)files);
     printf("peak:      %8.1f MiB resident so far\n", (double)peak_bytes() / 1048576);
     if (rocks.folder == NULL) {
         save_and_load(ns, files); /* the copy is on the heap */
@@ -534,11 +535,11 @@ struct slot {
 
 static struct journal *journal;
 static struct namespace *log_ns;
-static uint64_t *directories; /* ids; files_per_directory each */
+static uint64_t *directories; /* directory ids; each holds files_per_directory files */
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t ended = PTHREAD_COND_INITIALIZER;
 static _Atomic uint64_t to_start; /* changes not proposed yet */
-static uint64_t to_end;           /* not answered yet; under the mutex */
+static uint64_t to_end;           /* changes not completed yet; protected by the mutex */
 static _Atomic uint64_t waited_ns;
 
 static bool propose_next(struct slot *slot)
@@ -570,7 +571,7 @@ static void slot_done(struct proposal *proposal)
     struct slot *slot = container_of(proposal, struct slot, proposal);
 
     if (proposal->error.code != ALX_OK) {
-        die("a change", &proposal->error);
+        die("committing a change", &proposal->error);
     }
     atomic_fetch_add(&waited_ns, now_ns() - slot->started_ns);
     pthread_mutex_lock(&mutex);
@@ -595,13 +596,13 @@ static void open_journal(const struct journal_options *options)
     printf("open:      %8.2f s\n", seconds_since(start));
 }
 
-static void change(const uint8_t *data, size_t bytes, struct namespace_result *out)
+static void commit_change(const uint8_t *data, size_t bytes, struct namespace_result *out)
 {
     Alluxd__Journal__Command *command = alluxd__journal__command__unpack(NULL, bytes, data);
     struct alx_error error;
 
     if (command == NULL || journal_change(journal, command, out, &error) != ALX_OK) {
-        die("a first change", &error);
+        die("committing a setup change", &error);
     }
     alluxd__journal__command__free_unpacked(command, NULL);
 }
@@ -636,7 +637,7 @@ static int run_log(const char *folder, uint64_t in_flight, uint64_t changes)
     uint64_t hash;
 
     if (slots == NULL) {
-        die("memory", NULL);
+        die("out of memory", NULL);
     }
     journal_options_init(&options);
     options.folder = folder;
@@ -645,18 +646,19 @@ static int run_log(const char *folder, uint64_t in_flight, uint64_t changes)
         die("formatting", &error);
     }
     open_journal(&options);
-    change(packed, pack_root(packed), &result);
+    commit_change(packed, pack_root(packed), &result);
     directories = calloc(changes / files_per_directory + 1, sizeof(*directories));
     if (directories == NULL) {
-        die("memory", NULL);
+        die("out of memory", NULL);
     }
     for (uint64_t i = 0; i * files_per_directory < changes; i++) {
         char name[32];
 
         (void)snprintf(name, sizeof(name), "directory-%06" PRIu64, i);
-        change(packed,
-               pack_create(packed, INODE_ROOT_ID, namespace_allocate(log_ns, 1), name, DIRECTORY),
-               &result);
+        commit_change(
+            packed,
+            pack_create(packed, INODE_ROOT_ID, namespace_allocate(log_ns, 1), name, DIRECTORY),
+            &result);
         directories[i] = result.id;
     }
     to_end = changes;
@@ -681,8 +683,8 @@ static int run_log(const char *folder, uint64_t in_flight, uint64_t changes)
     namespace_free(log_ns);
     open_journal(&options);
     namespace_rdlock(log_ns);
-    printf("state:     %s after opening again\n",
-           namespace_hash(log_ns) == hash ? "the same" : "ANOTHER");
+    printf("state:     %s after reopening\n",
+           namespace_hash(log_ns) == hash ? "the same" : "DIFFERENT");
     namespace_rdunlock(log_ns);
     journal_close(journal);
     namespace_free(log_ns);
@@ -703,7 +705,7 @@ int main(int argc, char **argv)
         metastore_rocks_options_init(&rocks);
         rocks.folder = argc >= 5 ? argv[4] : NULL;
         if (argc == 6) {
-            allow_memory(strtoull(argv[5], NULL, 10) << 20);
+            set_memory_limit(strtoull(argv[5], NULL, 10) << 20);
         }
         return files_per_directory == 0 ? 2 : run_state(strtoull(argv[2], NULL, 10));
     }
@@ -719,7 +721,7 @@ int main(int argc, char **argv)
         return run_log(argv[2], strtoull(argv[3], NULL, 10), strtoull(argv[4], NULL, 10));
     }
     (void)fprintf(stderr, "usage: journal_bench memory FILES |\n"
-                          "                     state FILES [A_DIRECTORY [FOLDER [MIB]]] |\n"
+                          "                     state FILES [PER_DIRECTORY [FOLDER [MIB]]] |\n"
                           "                     open FOLDER [METASTORE] |\n"
                           "                     log FOLDER IN_FLIGHT CHANGES [METASTORE]\n");
     return 2;

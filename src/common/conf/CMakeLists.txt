@@ -1,4 +1,5 @@
-# properties.tsv and no_effect.tsv -> keys.h and table.c in the build tree: #include "common/conf/keys.h".
+# Generate keys.h and table.c in the build tree from properties.tsv and no_effect.tsv. Sources
+# include the header as "common/conf/keys.h".
 find_package(Python3 COMPONENTS Interpreter REQUIRED)
 set(generated ${PROJECT_BINARY_DIR}/generated/common/conf)
 file(MAKE_DIRECTORY ${generated})
