@@ -1,4 +1,4 @@
-/* A namespace with its root, and commands in one line each; on either metastore. */
+/* Test fixture: a namespace with a root on either metastore, and one-line command helpers. */
 #ifndef TEST_NAMESPACE_FIXTURE_H
 #define TEST_NAMESPACE_FIXTURE_H
 
@@ -25,13 +25,13 @@
 #define FIXTURE_WALL_MS 1700000000000
 #define FIXTURE_BLOCK_BYTES 65536u
 
-static struct namespace_result fixture_result; /* of the last command */
+static struct namespace_result fixture_result; /* result of the last command */
 static struct alx_error fixture_error;
-static uint64_t fixture_index; /* of the journal, as if each command were an entry */
+static uint64_t fixture_index; /* journal index; each command counts as one entry */
 
-/* ---------------------------------------------------------------- which metastore */
+/* ---------------------------------------------------------------- metastore selection */
 
-static char fixture_folder[32]; /* of all metastores on disk; "": they are on the heap */
+static char fixture_folder[32]; /* holds all on-disk metastores; "": use the heap metastore */
 static unsigned fixture_folders;
 
 static int fixture_remove_visit(const char *path, const struct stat *status, int flag,
@@ -48,7 +48,7 @@ static inline void fixture_remove_tree(const char *path)
     assert_int_equal(nftw(path, fixture_remove_visit, 16, FTW_DEPTH | FTW_PHYS), 0);
 }
 
-/* Group set-up and tear-down: from here on, new namespaces have their metastores on disk. */
+/* Group set-up and tear-down. In between, new namespaces use the on-disk metastore. */
 static inline int fixture_on_disk(void **state)
 {
     (void)state;
@@ -70,8 +70,8 @@ static inline struct metastore_rocks_options fixture_rocks(const char *folder)
 
     metastore_rocks_options_init(&rocks);
     rocks.folder = folder;
-    rocks.write_buffer_bytes = 1u << 20; /* some reach the disk */
-    rocks.hot.records_max = 1000;        /* and some are not hot */
+    rocks.write_buffer_bytes = 1u << 20; /* small, so that some records reach the disk */
+    rocks.hot.records_max = 1000;        /* and some leave the hot cache */
     rocks.free_bytes_min = 0;
     return rocks;
 }
@@ -121,7 +121,7 @@ static inline enum alx_code fixture_apply(struct namespace *ns, Alluxd__Journal_
         command->has_wall_ms = 1;
         command->wall_ms = FIXTURE_WALL_MS;
     }
-    /* Through the wire form, as the journal does. */
+    /* Pack and unpack the command, as the journal does. */
     bytes = alluxd__journal__command__get_packed_size(command);
     packed = malloc(bytes + 1);
     assert_non_null(packed);
@@ -188,7 +188,7 @@ static inline struct namespace *fixture_namespace(const struct namespace_options
     return ns;
 }
 
-/* Whatever the group has. */
+/* Create a namespace on the heap metastore, even in an on-disk group. */
 static inline struct namespace *fixture_namespace_on_heap(void)
 {
     char folder[sizeof(fixture_folder)];
@@ -217,7 +217,7 @@ static inline Alluxd__Journal__Command create_command(Alluxd__Journal__CreateIno
     return command;
 }
 
-/* The new inode's id; fixture_result tells more. */
+/* Create an inode. Its id is in fixture_result. */
 static inline enum alx_code try_create(struct namespace *ns, uint64_t parent_id, const char *name,
                                        bool directory)
 {
@@ -285,7 +285,7 @@ static inline enum alx_code try_commit_block(struct namespace *ns, uint64_t bloc
     return fixture_apply(ns, &command);
 }
 
-/* Names the edge as it is now. */
+/* Delete @id, using its current parent and name. */
 static inline enum alx_code try_delete(struct namespace *ns, uint64_t id, bool recursive)
 {
     Alluxd__Journal__Command command = ALLUXD__JOURNAL__COMMAND__INIT;
@@ -356,7 +356,7 @@ static inline uint32_t reap(struct namespace *ns, uint32_t most)
     return fixture_result.count;
 }
 
-/* 0: the path does not exist. */
+/* Return the inode id of @path, or 0 if it does not exist. */
 static inline uint64_t id_of_path(struct namespace *ns, const char *path)
 {
     struct namespace_lookup lookup;
@@ -367,7 +367,7 @@ static inline uint64_t id_of_path(struct namespace *ns, const char *path)
     return lookup.found ? lookup.inode.id : 0;
 }
 
-/* With texts that last until the test program ends. */
+/* Copy the strings of @view to memory that lives until the test program exits. */
 static inline void keep_texts(struct inode_view *view)
 {
     static struct arena *texts;
@@ -426,7 +426,7 @@ static inline enum alx_code fixture_read(void *context, void *data, size_t bytes
     return ALX_OK;
 }
 
-/* A new namespace with the same state; the hashes are equal. */
+/* Copy @ns by saving and loading it, and check that the hashes are equal. */
 static inline struct namespace *fixture_copy(struct namespace *ns,
                                              const struct namespace_options *options)
 {

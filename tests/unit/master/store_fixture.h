@@ -1,5 +1,5 @@
-/* A master with all that calls on files need, and a store in which something happens at certain moments. For one test
- * at a time. */
+/* Test fixture: a master that serves file system calls, and a UFS with hooks to inject events. The
+ * state is global, so only one test can use it at a time. */
 #ifndef ALX_STORE_FIXTURE_H
 #define ALX_STORE_FIXTURE_H
 
@@ -62,14 +62,14 @@ static inline void shell(const char *format, ...)
     assert_int_equal(system(command), 0);
 }
 
-/* ---------------------------------------------------------------- what happens meanwhile */
+/* ---------------------------------------------------------------- hooks */
 
-static struct ufs_driver driver; /* the local one, with these moments */
+static struct ufs_driver driver; /* the local driver, with hooks */
 typedef void (*moment_fn)(void);
-/* Each runs once: */
-static _Atomic moment_fn after_change; /* in the store, and before the journal has it */
+/* Each hook runs once. */
+static _Atomic moment_fn after_change; /* after the UFS change, before it is journaled */
 static _Atomic moment_fn
-    before_command; /* when a call has looked at a file, and before it proposes a change */
+    before_command; /* Runs after a call has read a file, before it proposes a change. */
 
 static inline void run_once(_Atomic moment_fn *moment)
 {
@@ -80,7 +80,7 @@ static inline void run_once(_Atomic moment_fn *moment)
     }
 }
 
-static bool hangs; /* the next rename, longer than anybody waits */
+static bool hangs; /* makes the next rename time out */
 
 static inline enum alx_code rename_then(struct ufs *ufs, const char *from, const char *to,
                                         struct alx_error *err)
@@ -115,7 +115,7 @@ static inline enum alx_code set_attributes_then(struct ufs *ufs, const char *pat
     return code;
 }
 
-/* As a store that cannot rename. */
+/* Emulate a UFS that cannot rename. */
 static enum alx_code copy_result;
 static unsigned copies_ended;
 
@@ -147,7 +147,7 @@ static inline void only_copy(enum alx_code result)
     copies_ended = 0;
 }
 
-static _Atomic int64_t later_ms; /* than it is */
+static _Atomic int64_t later_ms; /* offset added to the real clock */
 
 static inline uint64_t mono_ns(const struct clock *clock)
 {
@@ -155,7 +155,7 @@ static inline uint64_t mono_ns(const struct clock *clock)
     return clock_mono_ns(clock_real()) + (uint64_t)atomic_load(&later_ms) * 1000000u;
 }
 
-/* Each command has it. */
+/* Every command reads the wall clock, so before_command is run from here. */
 static inline int64_t wall_ms(const struct clock *clock)
 {
     (void)clock;
@@ -165,7 +165,7 @@ static inline int64_t wall_ms(const struct clock *clock)
 
 static const struct clock eventful = {.mono_ns = mono_ns, .wall_ms = wall_ms};
 
-/* ---------------------------------------------------------------- a master */
+/* ---------------------------------------------------------------- master */
 
 static inline void open_journal(void)
 {
@@ -176,7 +176,7 @@ static inline void open_journal(void)
     (void)snprintf(journal, sizeof(journal), "%s/journal", folder);
     journal_options_init(&options);
     options.folder = journal;
-    options.address = "127.0.0.1:19200"; /* alone, it does not listen there */
+    options.address = "127.0.0.1:19200"; /* a single master does not listen on it */
     options.free_bytes_min = 1;
     if (access(journal, F_OK) != 0) {
         must(journal_format(&options, &err), &err);
@@ -205,7 +205,7 @@ static inline void serve(void)
     must(rpc_channel_new(client, &to, &channel, &err), &err);
 }
 
-/* All that such calls need, and nothing that works by itself. */
+/* Start the components that file system calls need, without background tasks. */
 static inline void start(void)
 {
     const struct block_master_options blocks = {.clock = &eventful};
@@ -303,7 +303,7 @@ static inline void count_move(void *context, const char *space, const char *key,
     (*count)++;
 }
 
-/* Whatever was done, no rename seems to be under way any more. */
+/* Check that no rename is still recorded as in progress, then clean up. */
 static inline int tear_down(void **state)
 {
     unsigned moves = 0;
@@ -319,7 +319,7 @@ static inline int tear_down(void **state)
     return 0;
 }
 
-/* The master dies here: what its journal has by now is all that the next one knows. */
+/* Simulate a crash: snapshot the journal. start_again() restarts from that snapshot. */
 static inline void die(void)
 {
     shell("cp -r journal left");
@@ -341,7 +341,7 @@ static inline void finish_moves(void)
 
 /* ---------------------------------------------------------------- calls */
 
-/* The same number: the same call, repeated. */
+/* Return options with operation id @number. Reusing a number marks the call as a retry. */
 static inline Alluxio__Grpc__File__FileSystemMasterCommonPOptions *call_options(int64_t number)
 {
     static Alluxio__Grpc__File__FileSystemMasterCommonPOptions options;
@@ -368,11 +368,11 @@ static inline void answered(struct rpc_request *request)
 
 static inline enum alx_code look_at_root(void);
 
-/* Runs once, while the next call waits for its turn or for the store. */
+/* Runs once, while the next call waits for a lock or for the UFS. */
 static moment_fn while_it_waits;
-static struct rpc_request *waiting; /* that call */
+static struct rpc_request *waiting; /* the waiting call */
 
-static struct alx_error refused; /* how the last call has failed, or OK */
+static struct alx_error refused; /* error of the last call, or OK */
 
 static inline enum alx_code ask(const char *path, const ProtobufCMessage *message)
 {
@@ -386,11 +386,11 @@ static inline enum alx_code ask(const char *path, const ProtobufCMessage *messag
     assert_true(protobuf_c_message_get_packed_size(message) <= sizeof(packed));
     asked.request.message.length_bytes = protobuf_c_message_pack(message, packed);
     assert_int_equal(sem_init(&asked.answered, 0, 0), 0);
-    if (meanwhile != NULL) { /* the master need not look up the caller any more */
+    if (meanwhile != NULL) { /* warm up the master's lookup of the caller */
         assert_int_equal(look_at_root(), ALX_OK);
     }
     rpc_channel_call(channel, &asked.request);
-    if (meanwhile != NULL) { /* its only loop takes one call after the other */
+    if (meanwhile != NULL) { /* the master's single loop handles calls in order */
         assert_int_equal(look_at_root(), ALX_OK);
         assert_int_not_equal(sem_trywait(&asked.answered), 0);
         waiting = &asked.request;
@@ -442,7 +442,7 @@ static inline enum alx_code delete_path(int64_t number, const char *path)
     return ask(FILE_SYSTEM "Remove", &request.base);
 }
 
-/* In the namespace alone. */
+/* Create a file in the namespace only. */
 static inline enum alx_code create(int64_t number, const char *path)
 {
     Alluxio__Grpc__File__CreateFilePRequest request =
@@ -471,7 +471,7 @@ static inline void compare(void)
     must(sync_task_run(&task, &err), &err);
 }
 
-/* 0: it is not there. */
+/* Return the inode id of @path, or 0 if it does not exist. */
 static inline uint64_t id_of(const char *path)
 {
     struct namespace_lookup found;
@@ -510,7 +510,8 @@ static inline uint64_t make_in_store(const char *name, const char *content)
     return id_of(path);
 }
 
-/* Namespace and store agree: each name has the content, or is not there (NULL). */
+/* Check that @name has @id in the namespace and @content in the UFS (NULL: absent), and that a
+ * metadata sync keeps the id. */
 static inline void expect(const char *name, uint64_t id, const char *content)
 {
     char path[64] = "/";

@@ -1,6 +1,5 @@
-/* A master whose metastore lies on a slow disk, with little memory for it: what it does by itself
- * (comparing with the under file system, TTLs, persisting, looking after replicas) waits for that disk,
- * and keeps nobody else waiting. */
+/* A master with its metastore on a slow disk and a small cache. Background tasks (metadata sync,
+ * TTL, persistence, replication) must wait for the disk without blocking other calls. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -26,32 +25,32 @@
 
 #define FILES 3000u
 #define BATCH 500u
-#define DISK_US 5000u /* for each read */
+#define DISK_US 5000u /* latency of each read */
 
 static char folder[32];
 static struct conf *conf;
 static struct master *master;
 
-/* ---------------------------------------------------------------- a slow disk */
+/* ---------------------------------------------------------------- slow disk */
 
-/* Between RocksDB and its callers: whoever would read the disk sleeps first. */
+/* Wraps the RocksDB metastore: each call that would read the disk sleeps first. */
 static struct metastore_ops slow;
-static _Atomic uint64_t fetched, read_locked; /* without the namespace's lock, and with it */
+static _Atomic uint64_t fetched, read_locked; /* disk reads without and with the namespace lock */
 
-/* For a thread that reads whatever it needs: is it in memory? */
-#define SLEEP_IF_FAR(call)                                                                         \
+/* Sleep if @call would read the disk. Does nothing on a thread in memory-only mode. */
+#define SLEEP_IF_ON_DISK(call)                                                                     \
     do {                                                                                           \
-        struct metastore_misses far = {0};                                                         \
+        struct metastore_misses misses = {0};                                                      \
                                                                                                    \
         if (metastore_thread_misses() == NULL) {                                                   \
             bool unread = false, *watcher = metastore_watch(&unread);                              \
                                                                                                    \
-            metastore_use_memory_only(&far);                                                       \
+            metastore_use_memory_only(&misses);                                                    \
             (void)(call);                                                                          \
             metastore_use_memory_only(NULL);                                                       \
             (void)metastore_watch(watcher);                                                        \
         }                                                                                          \
-        if (far.any) {                                                                             \
+        if (misses.any) {                                                                          \
             atomic_fetch_add(&read_locked, 1);                                                     \
             (void)usleep(DISK_US);                                                                 \
         }                                                                                          \
@@ -59,33 +58,33 @@ static _Atomic uint64_t fetched, read_locked; /* without the namespace's lock, a
 
 static bool slow_find(const struct metastore *store, uint64_t container, struct inode_view *out)
 {
-    SLEEP_IF_FAR(rocks_ops.find(store, container, out));
+    SLEEP_IF_ON_DISK(rocks_ops.find(store, container, out));
     return rocks_ops.find(store, container, out);
 }
 
 static bool slow_child(const struct metastore *store, uint64_t parent_id, const char *name,
                        size_t name_bytes, struct inode_view *out)
 {
-    SLEEP_IF_FAR(rocks_ops.child(store, parent_id, name, name_bytes, out));
+    SLEEP_IF_ON_DISK(rocks_ops.child(store, parent_id, name, name_bytes, out));
     return rocks_ops.child(store, parent_id, name, name_bytes, out);
 }
 
 static size_t slow_children(const struct metastore *store, uint64_t parent_id,
                             const char *start_after, struct inode_view *out, size_t max)
 {
-    SLEEP_IF_FAR(rocks_ops.children(store, parent_id, start_after, out, max));
+    SLEEP_IF_ON_DISK(rocks_ops.children(store, parent_id, start_after, out, max));
     return rocks_ops.children(store, parent_id, start_after, out, max);
 }
 
-static void slow_fetch(struct metastore *store, const struct metastore_misses *far)
+static void slow_fetch(struct metastore *store, const struct metastore_misses *misses)
 {
     atomic_fetch_add(&fetched, 1);
     (void)usleep(DISK_US);
-    rocks_ops.fetch(store, far);
+    rocks_ops.fetch(store, misses);
 }
 
-/* Others read the pointer at the same time, fetch() with no lock. They meet one table or the other, and both do
- * the same. */
+/* Install the slow ops. Other threads read the pointer concurrently, fetch() without a lock. The
+ * race is harmless because both tables give the same results. */
 __attribute__((no_sanitize("thread"))) static void slow_down(void)
 {
     namespace_wrlock(master->ns);
@@ -94,7 +93,7 @@ __attribute__((no_sanitize("thread"))) static void slow_down(void)
     fetched = read_locked = 0;
 }
 
-/* ---------------------------------------------------------------- a master */
+/* ---------------------------------------------------------------- master */
 
 static void must(enum alx_code code, const struct alx_error *err)
 {
@@ -110,7 +109,7 @@ static void start(void)
     must(master_start(conf, &master, &err), &err);
 }
 
-/* Nothing of what was read or written is in memory any more. */
+/* Restart the master, so that its caches are cold. */
 static void restart(void)
 {
     master_stop(master);
@@ -169,14 +168,14 @@ static int tear_down(void **state)
     return system(command);
 }
 
-/* ---------------------------------------------------------------- its files */
+/* ---------------------------------------------------------------- files */
 
 static void name_of(unsigned number, char out[LIMIT_NAME_BYTES])
 {
     (void)snprintf(out, LIMIT_NAME_BYTES, "%08x-%0150u", number * 2654435761u, number);
 }
 
-/* In the namespace alone, all alike: @fill says what they have. */
+/* Create FILES files in the namespace only. @fill sets their attributes. */
 static void make_files(void (*fill)(Alluxd__Journal__NewInode *inode,
                                     Alluxd__Journal__OptionalAttrs *opt_attrs))
 {
@@ -216,9 +215,9 @@ static void make_files(void (*fill)(Alluxd__Journal__NewInode *inode,
     }
 }
 
-/* ---------------------------------------------------------------- who may have to wait */
+/* ---------------------------------------------------------------- concurrent writer */
 
-/* Takes the lock as often as changes do. */
+/* A thread that takes the write lock repeatedly, as namespace changes do. */
 static struct {
     pthread_t thread;
     _Atomic bool stop;
@@ -227,7 +226,7 @@ static struct {
 
 static void *call(void *context)
 {
-    do { /* once at least, however late it begins */
+    do { /* at least once, even if the thread starts late */
         uint64_t start_ns = clock_mono_ns(clock_real()), waited_ns;
 
         namespace_wrlock(master->ns);
@@ -247,17 +246,17 @@ static void begin_calls(void)
     assert_int_equal(pthread_create(&calls.thread, NULL, call, NULL), 0);
 }
 
-static void expect_nobody_waited(const char *what)
+static void expect_no_reads_under_lock(const char *what)
 {
     atomic_store(&calls.stop, true);
     assert_int_equal(pthread_join(calls.thread, NULL), 0);
-    print_message(
-        "%s: %llu reads of the disk, %llu of them under the lock; %llu changes waited for "
-        "it for %llu us in the mean, %llu us at most\n",
-        what, (unsigned long long)(fetched + read_locked), (unsigned long long)read_locked,
-        (unsigned long long)calls.count, (unsigned long long)(calls.all_ns / calls.count / 1000),
-        (unsigned long long)(calls.longest_ns / 1000));
-    assert_true(fetched > 10); /* there was something to read */
+    print_message("%s: %llu disk reads, %llu of them under the lock; %llu changes waited for "
+                  "the lock, %llu us on average, %llu us at most\n",
+                  what, (unsigned long long)(fetched + read_locked),
+                  (unsigned long long)read_locked, (unsigned long long)calls.count,
+                  (unsigned long long)(calls.all_ns / calls.count / 1000),
+                  (unsigned long long)(calls.longest_ns / 1000));
+    assert_true(fetched > 10); /* the task did read the disk */
     assert_int_equal(read_locked, 0);
 }
 
@@ -290,7 +289,7 @@ static void sync_all(int64_t interval_ms)
     sem_destroy(&wait.done);
 }
 
-static void comparing_with_the_ufs_keeps_nobody_waiting(void **state)
+static void metadata_sync_does_not_block_changes(void **state)
 {
     char path[512], name[LIMIT_NAME_BYTES];
 
@@ -310,7 +309,7 @@ static void comparing_with_the_ufs_keeps_nobody_waiting(void **state)
     restart();
     begin_calls();
     sync_all(0);
-    expect_nobody_waited("comparing");
+    expect_no_reads_under_lock("metadata sync");
 }
 
 static void with_ttl(Alluxd__Journal__NewInode *inode, Alluxd__Journal__OptionalAttrs *opt_attrs)
@@ -320,7 +319,7 @@ static void with_ttl(Alluxd__Journal__NewInode *inode, Alluxd__Journal__Optional
     opt_attrs->ttl_ms = 1000000000;
 }
 
-static void looking_for_expired_files_keeps_nobody_waiting(void **state)
+static void ttl_check_does_not_block_changes(void **state)
 {
     _Atomic bool stop = false;
 
@@ -329,7 +328,7 @@ static void looking_for_expired_files_keeps_nobody_waiting(void **state)
     restart();
     begin_calls();
     ttl_check(master, &stop);
-    expect_nobody_waited("TTL");
+    expect_no_reads_under_lock("TTL");
 }
 
 static void to_be_persisted(Alluxd__Journal__NewInode *inode,
@@ -341,14 +340,14 @@ static void to_be_persisted(Alluxd__Journal__NewInode *inode,
     opt_attrs->replication_max = 1;
 }
 
-/* Both begin by themselves. */
-static void persisting_and_replication_keep_nobody_waiting(void **state)
+/* Both tasks start automatically. */
+static void persistence_and_replication_do_not_block_changes(void **state)
 {
     char path[64];
 
     (void)state;
     make_files(to_be_persisted);
-    /* Or the whole root is looked through for what an empty store has lost. */
+    /* Keep the UFS non-empty. Otherwise the master scans the whole root for lost files. */
     (void)snprintf(path, sizeof(path), "%s/ufs/d", folder);
     assert_int_equal(mkdir(path, 0755), 0);
     restart();
@@ -356,17 +355,15 @@ static void persisting_and_replication_keep_nobody_waiting(void **state)
     for (unsigned i = 0; i < 600 && fetched + read_locked < 500; i++) {
         (void)usleep(100000);
     }
-    expect_nobody_waited("persisting and replication");
+    expect_no_reads_under_lock("persisting and replication");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(comparing_with_the_ufs_keeps_nobody_waiting, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(looking_for_expired_files_keeps_nobody_waiting, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(persisting_and_replication_keep_nobody_waiting, set_up,
+        cmocka_unit_test_setup_teardown(metadata_sync_does_not_block_changes, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(ttl_check_does_not_block_changes, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(persistence_and_replication_do_not_block_changes, set_up,
                                         tear_down),
     };
 

@@ -25,7 +25,7 @@ struct world {
     struct acl acl;
 };
 
-/* A request of one entry: "rwx" letters. */
+/* Apply a request with one entry. @letters is a subset of "rwx". */
 static enum alx_code change(struct world *world, Alluxio__Grpc__File__SetAclAction action,
                             Alluxio__Grpc__File__PAclEntryType type, const char *subject,
                             const char *letters, bool is_default)
@@ -91,13 +91,13 @@ static void base_entries_are_the_mode(void **state)
     assert_int_equal(world->acl.count, 0);
 }
 
-static void a_named_entry_brings_a_mask_that_covers_all_groups(void **state)
+static void a_named_entry_adds_a_mask_that_covers_all_groups(void **state)
 {
     struct world *world = *state;
 
     assert_int_equal(change(world, MODIFY, NAMED_USER, "alice", "w", false), ALX_OK);
     assert_int_equal(actions_of(&world->acl, false, NAMED_USER, "alice"), 2);
-    assert_int_equal(actions_of(&world->acl, false, MASK, ""), 7); /* r-x of the group, and w */
+    assert_int_equal(actions_of(&world->acl, false, MASK, ""), 7); /* the group's r-x, plus w */
     assert_int_equal(change(world, MODIFY, MASK, "", "r", false), ALX_OK);
     assert_int_equal(actions_of(&world->acl, false, MASK, ""), 4);
     assert_int_equal(change(world, MODIFY, NAMED_GROUP, "lab", "x", false), ALX_OK);
@@ -105,7 +105,7 @@ static void a_named_entry_brings_a_mask_that_covers_all_groups(void **state)
     assert_int_equal(world->acl.mode, 0755);
 }
 
-static void removing_the_last_named_entry_takes_the_mask_away(void **state)
+static void removing_the_last_named_entry_removes_the_mask(void **state)
 {
     struct world *world = *state;
 
@@ -151,7 +151,7 @@ static void remove_all_leaves_the_mode(void **state)
     assert_int_equal(world->acl.mode, 0755);
 }
 
-static void entries_that_are_none_are_refused(void **state)
+static void invalid_entries_are_rejected(void **state)
 {
     struct world *world = *state;
     struct alx_error err;
@@ -159,7 +159,7 @@ static void entries_that_are_none_are_refused(void **state)
     Alluxio__Grpc__File__PAclEntry *entries[] = {&entry};
 
     assert_int_equal(change(world, MODIFY, NAMED_USER, "", "r", false), ALX_INVALID_ARGUMENT);
-    entry.has_isdefault = entry.isdefault = 1; /* on a file */
+    entry.has_isdefault = entry.isdefault = 1; /* a default entry on a file */
     assert_int_equal(acl_change(&world->acl, false, MODIFY, entries, 1, world->arena, &err),
                      ALX_INVALID_ARGUMENT);
     entry.isdefault = 0;
@@ -168,8 +168,8 @@ static void entries_that_are_none_are_refused(void **state)
                      ALX_INVALID_ARGUMENT);
 }
 
-/* As Alluxio's `cp --preserve` has read them. */
-static void the_owners_entry_may_name_him(void **state)
+/* Alluxio's `cp --preserve` sends the entries back in this form. */
+static void base_entries_may_have_a_subject(void **state)
 {
     struct world *world = *state;
 
@@ -179,7 +179,7 @@ static void the_owners_entry_may_name_him(void **state)
     assert_int_equal(world->acl.count, 0);
 }
 
-/* Entries are added until one does not fit; what was there stays. */
+/* Add entries until one does not fit. The existing entries are kept. */
 static void an_acl_takes_entries_up_to_its_limit(void **state)
 {
     struct world *world = *state;
@@ -193,7 +193,7 @@ static void an_acl_takes_entries_up_to_its_limit(void **state)
         world->arena = arena_new(8u << 20);
         (void)snprintf(name, sizeof(name), "u%u", added);
         code = change(world, MODIFY, NAMED_USER, name, "r", false);
-        for (size_t i = 0; i < world->acl.count; i++) { /* out of the old arena */
+        for (size_t i = 0; i < world->acl.count; i++) { /* copy out of the old arena */
             Alluxd__Journal__AclEntry *entry = world->acl.entries[i];
             Alluxd__Journal__AclEntry *copy = arena_alloc(world->arena, sizeof(*copy));
 
@@ -220,13 +220,13 @@ int main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         T(base_entries_are_the_mode),
-        T(a_named_entry_brings_a_mask_that_covers_all_groups),
-        T(removing_the_last_named_entry_takes_the_mask_away),
+        T(a_named_entry_adds_a_mask_that_covers_all_groups),
+        T(removing_the_last_named_entry_removes_the_mask),
         T(replacing_needs_all_base_entries),
         T(a_default_acl_begins_with_the_base_entries),
         T(remove_all_leaves_the_mode),
-        T(entries_that_are_none_are_refused),
-        T(the_owners_entry_may_name_him),
+        T(invalid_entries_are_rejected),
+        T(base_entries_may_have_a_subject),
         T(an_acl_takes_entries_up_to_its_limit),
     };
 

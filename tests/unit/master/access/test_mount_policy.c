@@ -58,7 +58,7 @@ static void uris_match_prefixes_by_whole_components(void **state)
     conf_free(conf);
 }
 
-static void a_prefix_must_fix_the_server(void **state)
+static void a_prefix_must_name_the_server(void **state)
 {
     static const char *const wrong[] = {"s3://", "http:", "data", "/a/../b", "nosuch://a"};
     struct alx_error err;
@@ -73,7 +73,7 @@ static void a_prefix_must_fix_the_server(void **state)
     }
 }
 
-static void users_give_credentials_but_no_endpoints_or_files(void **state)
+static void users_may_set_credentials_but_not_endpoints_or_files(void **state)
 {
     static const char *const refused[] = {
         CONF_ALLUXIO_UNDERFS_S3_ENDPOINT,
@@ -100,8 +100,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(uris_match_prefixes_by_whole_components),
-        cmocka_unit_test(a_prefix_must_fix_the_server),
-        cmocka_unit_test(users_give_credentials_but_no_endpoints_or_files),
+        cmocka_unit_test(a_prefix_must_name_the_server),
+        cmocka_unit_test(users_may_set_credentials_but_not_endpoints_or_files),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -15,7 +15,7 @@ struct named_groups {
 };
 
 _Static_assert(offsetof(struct named_groups, names) == offsetof(struct group_list, names),
-               "it stands for a group_list");
+               "must match the layout of group_list");
 
 static const struct permission permission = {
     .enabled = true, .umask = 022, .superuser = "boss", .supergroup = "wheel"};
@@ -44,8 +44,8 @@ static struct inode_view inode_of(const char *owner, const char *group, uint32_t
                                .directory = true};
 }
 
-/* Each class of users is asked alone: the owner gets nothing from the group's bits. */
-static void the_class_of_the_user_decides_alone(void **state)
+/* Only the bits of the caller's class apply: the owner gets nothing from the group bits. */
+static void only_the_bits_of_the_callers_class_apply(void **state)
 {
     struct named_groups in = {.count = 1, .names = {"staff"}},
                         out = {.count = 1, .names = {"others"}};
@@ -64,21 +64,21 @@ static void the_class_of_the_user_decides_alone(void **state)
     }
 }
 
-static void superusers_may_do_all(void **state)
+static void superusers_have_all_permissions(void **state)
 {
     struct named_groups none = {0}, wheel = {.count = 2, .names = {"a", "wheel"}};
     struct caller by_name = caller_of("boss", &none), by_group = caller_of("bob", &wheel);
-    struct caller nobody = caller_of("", &none); /* without authentication */
+    struct caller anonymous = caller_of("", &none); /* without authentication */
     struct inode_view inode = inode_of("alice", "staff", 0);
 
     (void)state;
     assert_true(permission_has(&by_name, &inode, 7));
     assert_true(permission_has(&by_group, &inode, 7));
-    assert_true(permission_has(&nobody, &inode, 7));
-    assert_string_equal(nobody.user, "boss");
+    assert_true(permission_has(&anonymous, &inode, 7));
+    assert_string_equal(anonymous.user, "boss");
 }
 
-static void permissions_that_are_off_deny_nothing(void **state)
+static void disabled_permissions_deny_nothing(void **state)
 {
     struct permission off = permission;
     struct named_groups none = {0};
@@ -143,7 +143,7 @@ static Alluxd__Journal__AclEntry entry_of(uint32_t type, const char *subject, ui
     return entry;
 }
 
-static void named_entries_are_cut_by_the_mask(void **state)
+static void named_entries_are_limited_by_the_mask(void **state)
 {
     struct named_groups staff = {.count = 1, .names = {"staff"}},
                         lab = {.count = 1, .names = {"lab"}},
@@ -162,26 +162,26 @@ static void named_entries_are_cut_by_the_mask(void **state)
     struct caller other = caller_of("eve", &none), owner = caller_of("alice", &none);
 
     (void)state;
-    assert_true(permission_has(&bob, &inode, 6)); /* 7 cut to 6 */
+    assert_true(permission_has(&bob, &inode, 6)); /* 7 masked to 6 */
     assert_false(permission_has(&bob, &inode, 1));
     assert_true(permission_has(&member, &inode, 4));
     assert_false(permission_has(&member, &inode, 2));
     assert_true(permission_has(&researcher, &inode, 6));
-    assert_true(permission_has(&two, &inode, 6)); /* one of its groups is enough */
+    assert_true(permission_has(&two, &inode, 6)); /* one matching group is enough */
     assert_false(permission_has(&other, &inode, 4));
-    assert_true(permission_has(&owner, &inode, 7)); /* no mask for the owner */
+    assert_true(permission_has(&owner, &inode, 7)); /* the mask does not apply to the owner */
     free(packed);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_class_of_the_user_decides_alone),
-        cmocka_unit_test(superusers_may_do_all),
-        cmocka_unit_test(permissions_that_are_off_deny_nothing),
+        cmocka_unit_test(only_the_bits_of_the_callers_class_apply),
+        cmocka_unit_test(superusers_have_all_permissions),
+        cmocka_unit_test(disabled_permissions_deny_nothing),
         cmocka_unit_test(a_denial_names_user_access_path_and_inode),
         cmocka_unit_test(the_group_of_new_inodes_is_the_primary_one_or_the_users_name),
-        cmocka_unit_test(named_entries_are_cut_by_the_mask),
+        cmocka_unit_test(named_entries_are_limited_by_the_mask),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Who may replace a file to which many clients append. */
+/* The lock that decides which of several appending clients may replace a file. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -19,7 +19,7 @@ struct fixture {
     struct turns *turns;
 };
 
-static void begin(struct fixture *fixture)
+static void init_fixture(struct fixture *fixture)
 {
     sim_clock_init(&fixture->sim, 0);
     sim_clock_advance_ms(&fixture->sim, 1000);
@@ -27,7 +27,7 @@ static void begin(struct fixture *fixture)
     assert_non_null(fixture->turns);
 }
 
-static bool takes(struct fixture *fixture, uint64_t client, uint32_t ms)
+static bool try_lock(struct fixture *fixture, uint64_t client, uint32_t ms)
 {
     const struct turn_asker asker = {LOG, client};
 
@@ -41,63 +41,63 @@ static bool may_replace(struct fixture *fixture, uint64_t file, uint64_t client)
     return turns_wait(fixture->turns, &asker) == 0;
 }
 
-static void end(struct fixture *fixture, uint64_t client)
+static void unlock(struct fixture *fixture, uint64_t client)
 {
     const struct turn_asker asker = {LOG, client};
 
     turns_end(fixture->turns, &asker);
 }
 
-static void in_his_turn_a_client_is_alone_with_the_file(void **state)
+static void only_the_lock_holder_may_replace_the_file(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture);
+    init_fixture(&fixture);
     assert_true(may_replace(&fixture, LOG, BOB));
-    assert_true(takes(&fixture, ANN, 100));
+    assert_true(try_lock(&fixture, ANN, 100));
     assert_true(may_replace(&fixture, LOG, ANN));
     assert_false(may_replace(&fixture, LOG, BOB));
     assert_true(may_replace(&fixture, OTHER, BOB));
-    end(&fixture, BOB); /* it is not his */
+    unlock(&fixture, BOB); /* Bob does not hold the lock */
     assert_false(may_replace(&fixture, LOG, BOB));
-    end(&fixture, ANN);
+    unlock(&fixture, ANN);
     assert_true(may_replace(&fixture, LOG, BOB));
     turns_free(fixture.turns);
 }
 
-static void turns_come_in_the_order_in_which_they_were_asked_for(void **state)
+static void the_lock_is_granted_in_fifo_order(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture);
-    assert_true(takes(&fixture, ANN, 100));
-    assert_false(takes(&fixture, BOB, 100));
-    assert_false(takes(&fixture, CID, 100));
-    end(&fixture, ANN);
-    assert_false(takes(&fixture, CID, 100));
-    assert_false(takes(&fixture, ANN, 100));
-    assert_true(takes(&fixture, BOB, 100));
-    end(&fixture, BOB);
-    assert_true(takes(&fixture, CID, 100));
+    init_fixture(&fixture);
+    assert_true(try_lock(&fixture, ANN, 100));
+    assert_false(try_lock(&fixture, BOB, 100));
+    assert_false(try_lock(&fixture, CID, 100));
+    unlock(&fixture, ANN);
+    assert_false(try_lock(&fixture, CID, 100));
+    assert_false(try_lock(&fixture, ANN, 100));
+    assert_true(try_lock(&fixture, BOB, 100));
+    unlock(&fixture, BOB);
+    assert_true(try_lock(&fixture, CID, 100));
     turns_free(fixture.turns);
 }
 
-static void who_is_gone_holds_nobody_up_for_long(void **state)
+static void dead_holders_and_waiters_expire(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture);
-    assert_true(takes(&fixture, ANN, 2 * TURN_MAX_MS));
-    assert_false(takes(&fixture, BOB, 100)); /* and asks no more */
+    init_fixture(&fixture);
+    assert_true(try_lock(&fixture, ANN, 2 * TURN_MAX_MS));
+    assert_false(try_lock(&fixture, BOB, 100)); /* Bob never retries */
     sim_clock_advance_ms(&fixture.sim, TURN_MAX_MS - 1);
     assert_false(may_replace(&fixture, LOG, CID));
-    assert_false(takes(&fixture, CID, 100));
+    assert_false(try_lock(&fixture, CID, 100));
     sim_clock_advance_ms(&fixture.sim, 1);
     assert_true(may_replace(&fixture, LOG, CID));
-    assert_true(takes(&fixture, CID, 100));
+    assert_true(try_lock(&fixture, CID, 100));
     assert_int_equal(turns_count(fixture.turns), 1);
     sim_clock_advance_ms(&fixture.sim, 100);
     assert_true(may_replace(&fixture, LOG, ANN));
@@ -108,9 +108,9 @@ static void who_is_gone_holds_nobody_up_for_long(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(in_his_turn_a_client_is_alone_with_the_file),
-        cmocka_unit_test(turns_come_in_the_order_in_which_they_were_asked_for),
-        cmocka_unit_test(who_is_gone_holds_nobody_up_for_long),
+        cmocka_unit_test(only_the_lock_holder_may_replace_the_file),
+        cmocka_unit_test(the_lock_is_granted_in_fifo_order),
+        cmocka_unit_test(dead_holders_and_waiters_expire),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* The audit log by itself. What each call says there is in tests/e2e/test_audit.py. */
+/* The audit log in isolation. tests/e2e/test_audit.py checks what each call logs. */
 #include <dirent.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -112,14 +112,14 @@ static void a_short_queue_loses_nothing(void **state)
         assert_non_null(strstr(line, "\tcmd=getFileInfo\tsrc=/a\tdst=null\tperm=null\t"));
         count++;
     }
-    /* Where the writer does not get its turn for long, they are lost and counted. */
+    /* If the writer thread is starved for too long, entries are dropped and counted. */
     assert_int_equal(count + metric_value(lost), WRITERS * LINES);
     assert_int_equal(fclose(file), 0);
     remove_logs(&logs);
 }
 
-/* They come faster than the writer takes them, and follow a line that was cut off. */
-static void a_flood_is_written_whole_and_in_order(void **state)
+/* Entries arrive faster than the writer drains them. The file ends in a truncated line. */
+static void a_burst_is_written_completely_and_in_order(void **state)
 {
     const struct metric *lost = metric_counter("Master.AuditLogEntriesLost", "");
     const int64_t lost_before = metric_value(lost);
@@ -149,22 +149,22 @@ static void a_flood_is_written_whole_and_in_order(void **state)
     remove_logs(&logs);
 }
 
-struct turn {
+struct numbered_call {
     struct audit *audit;
     uint64_t number;
 };
 
-static void *add_in_turn(void *arg)
+static void *add_numbered_call(void *arg)
 {
-    const struct turn *turn = arg;
+    const struct numbered_call *call = arg;
 
-    audit_add(turn->audit, &(struct audit_entry){.command = "exists",
-                                                 .took_us = turn->number,
+    audit_add(call->audit, &(struct audit_entry){.command = "exists",
+                                                 .took_us = call->number,
                                                  .ended_ns = clock_mono_ns(clock_real())});
     return NULL;
 }
 
-/* More threads than there are lanes, each after the other. */
+/* Use more threads than there are lanes, one after the other. */
 static void lines_of_all_threads_are_in_the_order_of_their_calls(void **state)
 {
     const time_t began = time(NULL);
@@ -176,26 +176,26 @@ static void lines_of_all_threads_are_in_the_order_of_their_calls(void **state)
     open_logs(&logs, "100000");
     for (uint64_t i = 0; i < 100; i++) {
         pthread_t thread;
-        struct turn turn = {logs.audit, i};
+        struct numbered_call call = {logs.audit, i};
 
-        assert_int_equal(pthread_create(&thread, NULL, add_in_turn, &turn), 0);
+        assert_int_equal(pthread_create(&thread, NULL, add_numbered_call, &call), 0);
         assert_int_equal(pthread_join(thread, NULL), 0);
     }
     audit_free(logs.audit);
     file = open_file(&logs, "master_audit.log", "re");
     for (unsigned i = 0; i < 100; i++) {
-        struct tm told = {.tm_isdst = -1};
+        struct tm logged = {.tm_isdst = -1};
 
         (void)snprintf(wanted, sizeof(wanted), "\texecutionTimeUs=%u\t", i);
         assert_non_null(strstr(fgets(line, sizeof(line), file), wanted));
-        assert_non_null(strptime(line, "%Y-%m-%d %H:%M:%S,", &told));
-        assert_in_range(mktime(&told), began - 1, time(NULL) + 1);
+        assert_non_null(strptime(line, "%Y-%m-%d %H:%M:%S,", &logged));
+        assert_in_range(mktime(&logged), began - 1, time(NULL) + 1);
     }
     assert_int_equal(fclose(file), 0);
     remove_logs(&logs);
 }
 
-static void a_disk_that_stands_still_holds_nobody_up(void **state)
+static void a_hung_disk_does_not_block_callers(void **state)
 {
     const struct metric *lost = metric_counter("Master.AuditLogEntriesLost", "");
     const struct audit_entry entry = {.command = "exists"};
@@ -207,18 +207,18 @@ static void a_disk_that_stands_still_holds_nobody_up(void **state)
     (void)signal(SIGPIPE, SIG_IGN);
     open_logs(&logs, "5");
     (void)snprintf(path, sizeof(path), "%s/master_audit.log", logs.folder);
-    assert_int_equal(mkfifo(path, 0600), 0); /* takes 64 KiB, and then waits */
+    assert_int_equal(mkfifo(path, 0600), 0); /* accepts 64 KiB, then blocks */
     reader = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     for (int64_t before = metric_value(lost); metric_value(lost) < before + LINES;) {
         audit_add(logs.audit, &entry);
     }
     assert_int_equal(unlink(path), 0);
-    (void)close(reader); /* now it fails, and a new file is made */
+    (void)close(reader); /* the write fails, and a new file is created */
     audit_free(logs.audit);
     remove_logs(&logs);
 }
 
-static void of_a_write_that_is_cut_short_only_the_rest_is_lost(void **state)
+static void a_short_write_loses_only_the_unwritten_lines(void **state)
 {
     const struct metric *lost = metric_counter("Master.AuditLogEntriesLost", "");
     const int64_t lost_before = metric_value(lost);
@@ -246,7 +246,7 @@ static void of_a_write_that_is_cut_short_only_the_rest_is_lost(void **state)
     remove_logs(&logs);
 }
 
-static void names_cannot_make_lines(void **state)
+static void names_cannot_inject_lines(void **state)
 {
     static const struct inode_view inode = {.owner = "alice", .group = "staff", .mode = 0640};
     struct arena *arena = arena_new(1u << 20);
@@ -280,9 +280,9 @@ static void names_cannot_make_lines(void **state)
     remove_logs(&logs);
 }
 
-#define NAME_BYTES 35 /* two steps of sixteen, and some more */
+#define NAME_BYTES 35 /* two 16-byte steps and a remainder */
 
-static void a_line_break_is_found_anywhere_in_a_name(void **state)
+static void a_newline_is_escaped_anywhere_in_a_name(void **state)
 {
     static const char plain[] = "abcdefghijklmnopqrstuvwxyz0123456789";
     char name[NAME_BYTES + 1], wanted[128], line[512];
@@ -314,7 +314,7 @@ static void a_line_break_is_found_anywhere_in_a_name(void **state)
     remove_logs(&logs);
 }
 
-static void names_of_any_length_make_a_permission(void **state)
+static void permissions_are_formatted_for_any_owner_length(void **state)
 {
     char owner[INODE_USER_BYTES_MAX + 1] = "", wanted[300];
     struct arena *arena = arena_new(1u << 20);
@@ -331,9 +331,9 @@ static void names_of_any_length_make_a_permission(void **state)
     arena_free(arena);
 }
 
-#define ROW_LINES 60000u /* more than the writer has room for at once */
+#define ROW_LINES 60000u /* more than the writer's buffer holds */
 
-/* Every third differs from the one before, and in one thing alone. */
+/* Return entry @i. Every third entry differs from its predecessor, in one field only. */
 static struct audit_entry entry_of_row(unsigned i, struct group_list *groups, const char *source)
 {
     static const struct audit_permission permissions[] = {
@@ -356,7 +356,7 @@ static struct audit_entry entry_of_row(unsigned i, struct group_list *groups, co
                                 .took_us = i};
 }
 
-static void a_line_has_nothing_of_the_one_before(void **state)
+static void no_field_leaks_from_the_previous_line(void **state)
 {
     static struct group_list groups;
     char source[32], wanted[256], line[512];
@@ -394,7 +394,7 @@ static void a_line_has_nothing_of_the_one_before(void **state)
     remove_logs(&logs);
 }
 
-static void a_text_that_is_cut_says_so(void **state)
+static void truncated_text_is_marked(void **state)
 {
     static char text[LIMIT_PATH_BYTES + 3], line[4 * LIMIT_PATH_BYTES];
     struct logs logs;
@@ -414,7 +414,7 @@ static void a_text_that_is_cut_says_so(void **state)
     remove_logs(&logs);
 }
 
-static void a_long_file_is_set_aside(void **state)
+static void a_large_file_is_rotated(void **state)
 {
     const struct audit_entry entry = {.command = "exists"};
     struct logs logs;
@@ -423,7 +423,7 @@ static void a_long_file_is_set_aside(void **state)
     (void)state;
     open_logs(&logs, "100");
     file = open_file(&logs, "master_audit.log", "we");
-    assert_int_equal(ftruncate(fileno(file), 100 << 20), 0); /* a hole */
+    assert_int_equal(ftruncate(fileno(file), 100 << 20), 0); /* sparse */
     assert_int_equal(fclose(file), 0);
     audit_add(logs.audit, &entry);
     audit_free(logs.audit);
@@ -442,16 +442,16 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_short_queue_loses_nothing),
-        cmocka_unit_test(a_flood_is_written_whole_and_in_order),
+        cmocka_unit_test(a_burst_is_written_completely_and_in_order),
         cmocka_unit_test(lines_of_all_threads_are_in_the_order_of_their_calls),
-        cmocka_unit_test(a_disk_that_stands_still_holds_nobody_up),
-        cmocka_unit_test(of_a_write_that_is_cut_short_only_the_rest_is_lost),
-        cmocka_unit_test(names_cannot_make_lines),
-        cmocka_unit_test(a_line_break_is_found_anywhere_in_a_name),
-        cmocka_unit_test(names_of_any_length_make_a_permission),
-        cmocka_unit_test(a_line_has_nothing_of_the_one_before),
-        cmocka_unit_test(a_text_that_is_cut_says_so),
-        cmocka_unit_test(a_long_file_is_set_aside),
+        cmocka_unit_test(a_hung_disk_does_not_block_callers),
+        cmocka_unit_test(a_short_write_loses_only_the_unwritten_lines),
+        cmocka_unit_test(names_cannot_inject_lines),
+        cmocka_unit_test(a_newline_is_escaped_anywhere_in_a_name),
+        cmocka_unit_test(permissions_are_formatted_for_any_owner_length),
+        cmocka_unit_test(no_field_leaks_from_the_previous_line),
+        cmocka_unit_test(truncated_text_is_marked),
+        cmocka_unit_test(a_large_file_is_rotated),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -28,7 +28,7 @@ static void a_block_without_replicas_is_unknown(void **state)
     block_locations_free(locations);
 }
 
-static void a_replica_added_again_changes_its_kind_alone(void **state)
+static void adding_a_replica_again_only_updates_its_kind(void **state)
 {
     struct block_locations *locations = block_locations_new();
     struct block_replica out[BLOCK_REPLICAS_MAX];
@@ -43,7 +43,7 @@ static void a_replica_added_again_changes_its_kind_alone(void **state)
     block_locations_free(locations);
 }
 
-static void a_block_takes_as_many_replicas_as_the_limit_and_no_more(void **state)
+static void replicas_per_block_are_limited(void **state)
 {
     struct block_locations *locations = block_locations_new();
     struct block_replica out[BLOCK_REPLICAS_MAX];
@@ -64,7 +64,7 @@ static void a_block_takes_as_many_replicas_as_the_limit_and_no_more(void **state
     block_locations_free(locations);
 }
 
-static void many_are_added_as_one_by_one(void **state)
+static void bulk_add_equals_single_adds(void **state)
 {
     struct block_locations *locations = block_locations_new();
     struct block_replica out[BLOCK_REPLICAS_MAX];
@@ -91,7 +91,7 @@ static void many_are_added_as_one_by_one(void **state)
     block_locations_free(locations);
 }
 
-/* Random additions and removals against a plain table of bits. */
+/* Check random additions and removals against a plain table of flags. */
 static void random_changes_agree_with_a_model(void **state)
 {
     struct block_locations *locations = block_locations_new();
@@ -173,8 +173,9 @@ static void a_sweep_leaves_no_replica_of_a_retired_slot(void **state)
     block_locations_free(locations);
 }
 
-/* Whatever the number of blocks; a worker of a hundred million is counted on to cost this. */
-static void memory_follows_the_number_of_blocks(void **state)
+/* The cost per block must hold at any size: capacity planning for a worker with 100 million blocks
+ * relies on it. */
+static void memory_is_proportional_to_the_number_of_blocks(void **state)
 {
     struct block_locations *locations = block_locations_new();
     const uint64_t most = 300000;
@@ -197,12 +198,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_block_without_replicas_is_unknown),
-        cmocka_unit_test(a_replica_added_again_changes_its_kind_alone),
-        cmocka_unit_test(a_block_takes_as_many_replicas_as_the_limit_and_no_more),
-        cmocka_unit_test(many_are_added_as_one_by_one),
+        cmocka_unit_test(adding_a_replica_again_only_updates_its_kind),
+        cmocka_unit_test(replicas_per_block_are_limited),
+        cmocka_unit_test(bulk_add_equals_single_adds),
         cmocka_unit_test(random_changes_agree_with_a_model),
         cmocka_unit_test(a_sweep_leaves_no_replica_of_a_retired_slot),
-        cmocka_unit_test(memory_follows_the_number_of_blocks),
+        cmocka_unit_test(memory_is_proportional_to_the_number_of_blocks),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -74,9 +74,10 @@ static int64_t announce(struct world *world, const char *host)
     return id;
 }
 
-/* A registration with one tier and @count blocks, but for its end. */
-static enum alx_code begin(struct world *world, int64_t id, const int64_t *block_ids, size_t count,
-                           struct block_registration **out, struct alx_error *err)
+/* Begin a registration with one tier and @count blocks. The caller finishes it. */
+static enum alx_code begin_registration(struct world *world, int64_t id, const int64_t *block_ids,
+                                        size_t count, struct block_registration **out,
+                                        struct alx_error *err)
 {
     Alluxio__Grpc__Block__RegisterWorkerPRequest request =
         ALLUXIO__GRPC__BLOCK__REGISTER_WORKER_PREQUEST__INIT;
@@ -109,16 +110,16 @@ static enum alx_code begin(struct world *world, int64_t id, const int64_t *block
     return block_master_register_begin(world->blocks, &request, out, err);
 }
 
-static enum alx_code enrol(struct world *world, int64_t id, const int64_t *block_ids, size_t count,
-                           struct alx_error *err)
+static enum alx_code register_worker(struct world *world, int64_t id, const int64_t *block_ids,
+                                     size_t count, struct alx_error *err)
 {
     struct block_registration *registration;
-    enum alx_code code = begin(world, id, block_ids, count, &registration, err);
+    enum alx_code code = begin_registration(world, id, block_ids, count, &registration, err);
 
     return code == ALX_OK ? block_registration_finish(registration, err) : code;
 }
 
-static void lease(struct world *world, int64_t id)
+static void acquire_lease(struct world *world, int64_t id)
 {
     bool allowed = false;
     int64_t expiry;
@@ -132,13 +133,13 @@ static int64_t live_worker(struct world *world, const char *host, const int64_t 
 {
     int64_t id = announce(world, host);
 
-    lease(world, id);
-    assert_int_equal(enrol(world, id, ids, count, NULL), ALX_OK);
+    acquire_lease(world, id);
+    assert_int_equal(register_worker(world, id, ids, count, NULL), ALX_OK);
     return id;
 }
 
-static Alluxio__Grpc__Command *beat(struct world *world, int64_t id, const int64_t *removed,
-                                    size_t removed_count)
+static Alluxio__Grpc__Command *heartbeat(struct world *world, int64_t id, const int64_t *removed,
+                                         size_t removed_count)
 {
     Alluxio__Grpc__Block__BlockHeartbeatPRequest request =
         ALLUXIO__GRPC__BLOCK__BLOCK_HEARTBEAT_PREQUEST__INIT;
@@ -160,7 +161,7 @@ static unsigned replicas(struct world *world, int64_t block_id)
 
 static const int64_t BLOCK_A = 5ll << 24, BLOCK_B = (5ll << 24) + 1;
 
-static void the_same_address_gets_the_same_id_and_another_one_another(void **state)
+static void worker_ids_are_stable_and_unique_per_address(void **state)
 {
     struct world *world = *state;
     int64_t first = announce(world, "one");
@@ -176,30 +177,30 @@ static void registering_without_a_lease_is_unavailable(void **state)
     struct alx_error err = {0};
     int64_t id = announce(world, "one");
 
-    assert_int_equal(enrol(world, id, NULL, 0, &err), ALX_UNAVAILABLE);
-    lease(world, id);
+    assert_int_equal(register_worker(world, id, NULL, 0, &err), ALX_UNAVAILABLE);
+    acquire_lease(world, id);
     sim_clock_advance_ms(&world->clock, 60001);
-    assert_int_equal(enrol(world, id, NULL, 0, &err), ALX_UNAVAILABLE);
-    lease(world, id);
-    assert_int_equal(enrol(world, id, NULL, 0, &err), ALX_OK);
-    assert_int_equal(enrol(world, 4711, NULL, 0, &err), ALX_NOT_FOUND);
+    assert_int_equal(register_worker(world, id, NULL, 0, &err), ALX_UNAVAILABLE);
+    acquire_lease(world, id);
+    assert_int_equal(register_worker(world, id, NULL, 0, &err), ALX_OK);
+    assert_int_equal(register_worker(world, 4711, NULL, 0, &err), ALX_NOT_FOUND);
 }
 
-static void leases_are_counted_and_come_back_with_the_registration(void **state)
+static void leases_are_limited_and_released_by_registration(void **state)
 {
     struct world *world = *state;
     int64_t ids[3] = {announce(world, "one"), announce(world, "two"), announce(world, "three")};
     int64_t expiry;
     bool allowed;
 
-    lease(world, ids[0]);
-    lease(world, ids[1]);
+    acquire_lease(world, ids[0]);
+    acquire_lease(world, ids[1]);
     assert_int_equal(block_master_request_lease(world->blocks, ids[2], &allowed, &expiry, NULL),
                      ALX_OK);
     assert_false(allowed);
-    lease(world, ids[0]); /* its own again */
-    assert_int_equal(enrol(world, ids[0], NULL, 0, NULL), ALX_OK);
-    lease(world, ids[2]);
+    acquire_lease(world, ids[0]); /* renews its own lease */
+    assert_int_equal(register_worker(world, ids[0], NULL, 0, NULL), ALX_OK);
+    acquire_lease(world, ids[2]);
     assert_int_equal(block_master_request_lease(world->blocks, 99, &allowed, &expiry, NULL),
                      ALX_NOT_FOUND);
 }
@@ -219,8 +220,8 @@ static void registering_again_leaves_exactly_the_listed_blocks(void **state)
     assert_int_equal(replicas(world, BLOCK_B), 1);
 }
 
-/* Its slot is nobody else's as long as blocks may still be added to it. */
-static void a_registration_that_was_overtaken_leaves_nothing(void **state)
+/* The slot of the old registration is not reused while blocks may still be added to it. */
+static void a_superseded_registration_leaves_no_replicas(void **state)
 {
     struct world *world = *state;
     int64_t a = BLOCK_A, b = BLOCK_B, id = announce(world, "one");
@@ -228,9 +229,9 @@ static void a_registration_that_was_overtaken_leaves_nothing(void **state)
     struct block_totals totals;
     struct alx_error err;
 
-    lease(world, id);
-    assert_int_equal(begin(world, id, &a, 1, &first, NULL), ALX_OK);
-    assert_int_equal(enrol(world, id, &b, 1, NULL), ALX_OK);
+    acquire_lease(world, id);
+    assert_int_equal(begin_registration(world, id, &a, 1, &first, NULL), ALX_OK);
+    assert_int_equal(register_worker(world, id, &b, 1, NULL), ALX_OK);
     block_master_check_workers(world->blocks);
     (void)live_worker(world, "two", &b, 1);
     assert_int_equal(replicas(world, BLOCK_A), 0);
@@ -241,18 +242,18 @@ static void a_registration_that_was_overtaken_leaves_nothing(void **state)
     assert_int_equal(totals.replicas, 2);
 }
 
-static void a_file_that_goes_while_a_worker_registers_is_freed_there(void **state)
+static void a_file_deleted_during_registration_is_freed_on_the_worker(void **state)
 {
     struct world *world = *state;
     int64_t both[] = {BLOCK_A, BLOCK_B}, id = announce(world, "one");
     struct block_registration *registration;
     Alluxio__Grpc__Command *command;
 
-    lease(world, id);
-    assert_int_equal(begin(world, id, both, 2, &registration, NULL), ALX_OK);
+    acquire_lease(world, id);
+    assert_int_equal(begin_registration(world, id, both, 2, &registration, NULL), ALX_OK);
     block_master_trim(world->blocks, (uint64_t)BLOCK_A, 0);
     assert_int_equal(block_registration_finish(registration, NULL), ALX_OK);
-    command = beat(world, id, NULL, 0);
+    command = heartbeat(world, id, NULL, 0);
     assert_int_equal(command->commandtype, ALLUXIO__GRPC__COMMAND_TYPE__Free);
     assert_int_equal(command->n_data, 1);
     assert_int_equal(command->data[0], BLOCK_A);
@@ -266,7 +267,7 @@ static void a_silent_worker_is_lost_with_its_blocks_and_asked_to_register(void *
     struct block_totals totals;
 
     sim_clock_advance_ms(&world->clock, TIMEOUT_MS);
-    assert_int_equal(beat(world, other, NULL, 0)->commandtype,
+    assert_int_equal(heartbeat(world, other, NULL, 0)->commandtype,
                      ALLUXIO__GRPC__COMMAND_TYPE__Nothing);
     sim_clock_advance_ms(&world->clock, 1);
     block_master_check_workers(world->blocks);
@@ -276,45 +277,47 @@ static void a_silent_worker_is_lost_with_its_blocks_and_asked_to_register(void *
     assert_int_equal(totals.live_workers, 1);
     assert_int_equal(totals.lost_workers, 1);
     assert_int_equal(totals.capacity_bytes, 1000);
-    assert_int_equal(beat(world, id, NULL, 0)->commandtype, ALLUXIO__GRPC__COMMAND_TYPE__Register);
+    assert_int_equal(heartbeat(world, id, NULL, 0)->commandtype,
+                     ALLUXIO__GRPC__COMMAND_TYPE__Register);
     assert_int_equal(live_worker(world, "one", &BLOCK_A, 1), id);
     assert_int_equal(replicas(world, BLOCK_A), 1);
 }
 
-/* The check reads the clock, the heartbeat reads it a moment later, and gets the lock first. */
-static void a_worker_heard_since_the_check_began_is_not_lost(void **state)
+/* The check reads the clock first. The heartbeat reads it a moment later but wins the lock. */
+static void a_heartbeat_during_the_check_keeps_the_worker_live(void **state)
 {
     struct world *world = *state;
     int64_t id = live_worker(world, "one", &BLOCK_A, 1);
 
     sim_clock_advance_ms(&world->clock, 1);
-    assert_int_equal(beat(world, id, NULL, 0)->commandtype, ALLUXIO__GRPC__COMMAND_TYPE__Nothing);
+    assert_int_equal(heartbeat(world, id, NULL, 0)->commandtype,
+                     ALLUXIO__GRPC__COMMAND_TYPE__Nothing);
     atomic_fetch_sub(&world->clock.mono_ns, 1000000u);
     block_master_check_workers(world->blocks);
     assert_int_equal(replicas(world, BLOCK_A), 1);
 }
 
-/* Whoever looks for lost files waits for a sure answer, and looks again when the number rises. */
-static void losses_count_when_everybody_has_told_what_there_is(void **state)
+/* The scan for lost files waits for a nonzero count, and runs again when the count rises. */
+static void losses_count_only_after_all_workers_have_reported(void **state)
 {
     struct world *world = *state;
     int64_t id = live_worker(world, "one", &BLOCK_A, 1);
     uint64_t first;
 
-    (void)beat(world, id, NULL, 0);
-    (void)beat(world, id, NULL, 0);
-    assert_int_equal(block_master_losses(world->blocks), 0); /* it does not serve */
+    (void)heartbeat(world, id, NULL, 0);
+    (void)heartbeat(world, id, NULL, 0);
+    assert_int_equal(block_master_losses(world->blocks), 0); /* not serving yet */
     block_master_serving(world->blocks);
     sim_clock_advance_ms(&world->clock, TIMEOUT_MS - 1);
-    assert_int_equal(block_master_losses(world->blocks), 0); /* others may be about to come */
+    assert_int_equal(block_master_losses(world->blocks), 0); /* more workers may register */
     sim_clock_advance_ms(&world->clock, 2);
     first = block_master_losses(world->blocks);
     assert_true(first > 0);
-    (void)live_worker(world, "one", NULL, 0); /* it has lost its block, or not said so yet */
+    (void)live_worker(world, "one", NULL, 0); /* its block is lost, or not reported yet */
     assert_int_equal(block_master_losses(world->blocks), 0);
-    (void)beat(world, id, NULL, 0);
+    (void)heartbeat(world, id, NULL, 0);
     assert_int_equal(block_master_losses(world->blocks), 0);
-    (void)beat(world, id, NULL, 0);
+    (void)heartbeat(world, id, NULL, 0);
     assert_true(block_master_losses(world->blocks) > first);
 }
 
@@ -327,21 +330,21 @@ static void losses_count_early_once_all_expected_workers_have_reported(void **st
     block_master_expect(world->blocks, ids, 2);
     block_master_serving(world->blocks);
     sim_clock_advance_ms(&world->clock, TIMEOUT_MS / 2);
-    (void)beat(world, ids[0], NULL, 0);
-    (void)beat(world, ids[0], NULL, 0);
-    assert_int_equal(block_master_losses(world->blocks), 0); /* the second one is missing */
+    (void)heartbeat(world, ids[0], NULL, 0);
+    (void)heartbeat(world, ids[0], NULL, 0);
+    assert_int_equal(block_master_losses(world->blocks), 0); /* the second worker is missing */
     assert_true(block_master_roster(world->blocks, &roster));
     assert_int_equal(roster.length_bytes, sizeof(ids));
     assert_memory_equal(roster.data, ids, sizeof(ids));
     buf_deinit(&roster);
     block_master_expect(world->blocks, ids, 1);
     assert_true(block_master_losses(world->blocks) > 0);
-    block_master_serving(world->blocks); /* it leads again: earlier reports are not enough */
+    block_master_serving(world->blocks); /* leader again: earlier reports do not count */
     sim_clock_advance_ms(&world->clock, TIMEOUT_MS / 2);
     assert_int_equal(block_master_losses(world->blocks), 0);
 }
 
-/* As after a restart without its domain socket. */
+/* For example, after a restart without its domain socket. */
 static void a_worker_that_comes_back_with_another_address_counts_once(void **state)
 {
     Alluxio__Grpc__WorkerNetAddress address = ALLUXIO__GRPC__WORKER_NET_ADDRESS__INIT;
@@ -356,8 +359,8 @@ static void a_worker_that_comes_back_with_another_address_counts_once(void **sta
     address.has_rpcport = 1;
     address.rpcport = 29999;
     assert_int_equal(block_master_worker_id(world->blocks, &address, &id, NULL), ALX_OK);
-    lease(world, id);
-    assert_int_equal(enrol(world, id, NULL, 0, NULL), ALX_OK);
+    acquire_lease(world, id);
+    assert_int_equal(register_worker(world, id, NULL, 0, NULL), ALX_OK);
     for (unsigned check = 0; check < 2; check++) {
         block_master_check_workers(world->blocks);
         block_master_totals(world->blocks, &totals);
@@ -378,45 +381,46 @@ static void a_lost_worker_is_forgotten_later(void **state)
     block_master_check_workers(world->blocks);
     block_master_totals(world->blocks, &totals);
     assert_int_equal(totals.lost_workers, 0);
-    /* Its id is made from its address, as on every master; what it had is not known any more. */
-    assert_int_equal(beat(world, id, NULL, 0)->commandtype, ALLUXIO__GRPC__COMMAND_TYPE__Register);
+    /* Every master derives the id from the address, so it is the same. The blocks are forgotten. */
+    assert_int_equal(heartbeat(world, id, NULL, 0)->commandtype,
+                     ALLUXIO__GRPC__COMMAND_TYPE__Register);
     assert_int_equal(announce(world, "one"), id);
 }
 
-static void a_freed_block_is_asked_for_until_the_worker_says_it_is_gone(void **state)
+static void free_is_resent_until_the_worker_confirms(void **state)
 {
     struct world *world = *state;
     int64_t id = live_worker(world, "one", &BLOCK_A, 1);
 
     block_master_trim(world->blocks, (uint64_t)BLOCK_A, 0);
     for (int i = 0; i < 2; i++) {
-        Alluxio__Grpc__Command *command = beat(world, id, NULL, 0);
+        Alluxio__Grpc__Command *command = heartbeat(world, id, NULL, 0);
 
         assert_int_equal(command->commandtype, ALLUXIO__GRPC__COMMAND_TYPE__Free);
         assert_int_equal(command->n_data, 1);
         assert_int_equal(command->data[0], BLOCK_A);
         assert_int_equal(replicas(world, BLOCK_A), 1);
     }
-    assert_int_equal(beat(world, id, &BLOCK_A, 1)->commandtype,
+    assert_int_equal(heartbeat(world, id, &BLOCK_A, 1)->commandtype,
                      ALLUXIO__GRPC__COMMAND_TYPE__Nothing);
     assert_int_equal(replicas(world, BLOCK_A), 0);
 }
 
-static void a_freed_file_gives_up_each_of_its_blocks(void **state)
+static void freeing_a_file_frees_each_of_its_blocks(void **state)
 {
     struct world *world = *state;
     int64_t held[] = {BLOCK_A, BLOCK_B, BLOCK_B + 1, 6ll << 24};
     int64_t id = live_worker(world, "one", held, 4);
 
     block_master_free_file(world->blocks, id_file(id_container((uint64_t)BLOCK_A)), 2);
-    Alluxio__Grpc__Command *command = beat(world, id, NULL, 0);
+    Alluxio__Grpc__Command *command = heartbeat(world, id, NULL, 0);
 
     assert_int_equal(command->commandtype, ALLUXIO__GRPC__COMMAND_TYPE__Free);
     assert_int_equal(command->n_data, 2);
     assert_int_equal(command->data[0] + command->data[1], BLOCK_A + BLOCK_B);
 }
 
-/* The worker may be able to remove them only so. */
+/* The worker may only be able to remove the blocks of a file together. */
 static void all_blocks_of_a_file_are_freed_at_once(void **state)
 {
     static const uint32_t counts[] = {150000, 60000, 1, 1, 40000};
@@ -428,8 +432,8 @@ static void all_blocks_of_a_file_are_freed_at_once(void **state)
     for (uint64_t i = 0; i < FILES; i++) {
         block_master_free_everywhere(world->blocks, id_file(100 + i), counts[i]);
     }
-    for (int i = 0; i < 3; i++) { /* the parts that they make */
-        const Alluxio__Grpc__Command *command = beat(world, id, NULL, 0);
+    for (int i = 0; i < 3; i++) { /* the files need three batches */
+        const Alluxio__Grpc__Command *command = heartbeat(world, id, NULL, 0);
         uint32_t found[FILES] = {0};
 
         for (size_t j = 0; j < command->n_data; j++) {
@@ -445,7 +449,7 @@ static void all_blocks_of_a_file_are_freed_at_once(void **state)
     }
 }
 
-static void what_a_worker_has_not_reported_yet_is_freed_too(void **state)
+static void unreported_blocks_are_freed_too(void **state)
 {
     struct world *world = *state;
     uint64_t file_id = id_file(id_container((uint64_t)BLOCK_A));
@@ -454,15 +458,15 @@ static void what_a_worker_has_not_reported_yet_is_freed_too(void **state)
     assert_true(block_master_is_free(world->blocks, file_id, 1));
     block_master_free_everywhere(world->blocks, file_id, 1);
     assert_false(block_master_is_free(world->blocks, file_id, 1));
-    assert_int_equal(beat(world, has_not, NULL, 0)->data[0], BLOCK_A);
-    assert_int_equal(beat(world, has, NULL, 0)->data[0], BLOCK_A);
-    (void)beat(world, has_not, &BLOCK_A, 1);
+    assert_int_equal(heartbeat(world, has_not, NULL, 0)->data[0], BLOCK_A);
+    assert_int_equal(heartbeat(world, has, NULL, 0)->data[0], BLOCK_A);
+    (void)heartbeat(world, has_not, &BLOCK_A, 1);
     assert_false(block_master_is_free(world->blocks, file_id, 1));
-    (void)beat(world, has, &BLOCK_A, 1);
+    (void)heartbeat(world, has, &BLOCK_A, 1);
     assert_true(block_master_is_free(world->blocks, file_id, 1));
 }
 
-static void what_was_held_is_known_after_the_next_report_of_each_worker(void **state)
+static void locations_are_complete_after_each_workers_next_report(void **state)
 {
     struct world *world = *state;
     uint64_t ago_ms = 0;
@@ -471,22 +475,22 @@ static void what_was_held_is_known_after_the_next_report_of_each_worker(void **s
     int64_t one = live_worker(world, "one", NULL, 0), two = live_worker(world, "two", NULL, 0);
     for (int i = 0; i < 3; i++) {
         assert_false(
-            block_master_reported(world->blocks, false, &ago_ms)); /* another may be to come */
+            block_master_reported(world->blocks, false, &ago_ms)); /* more workers may register */
         sim_clock_advance_ms(&world->clock, TIMEOUT_MS / 2);
-        (void)beat(world, one, NULL, 0);
-        (void)beat(world, two, NULL, 0);
+        (void)heartbeat(world, one, NULL, 0);
+        (void)heartbeat(world, two, NULL, 0);
     }
     assert_true(block_master_reported(world->blocks, false, &ago_ms));
     assert_int_equal(ago_ms, TIMEOUT_MS / 2);
     sim_clock_advance_ms(&world->clock, 1000);
-    (void)beat(world, one, NULL, 0);
+    (void)heartbeat(world, one, NULL, 0);
     assert_true(block_master_reported(world->blocks, false, &ago_ms));
     assert_int_equal(ago_ms, TIMEOUT_MS / 2 + 1000);
-    (void)beat(world, two, NULL, 0);
+    (void)heartbeat(world, two, NULL, 0);
     assert_true(block_master_reported(world->blocks, false, &ago_ms));
     assert_int_equal(ago_ms, 1000);
-    lease(world, one); /* it was restarted */
-    assert_int_equal(enrol(world, one, NULL, 0, NULL), ALX_OK);
+    acquire_lease(world, one); /* the worker restarted */
+    assert_int_equal(register_worker(world, one, NULL, 0, NULL), ALX_OK);
     assert_false(block_master_reported(world->blocks, false, &ago_ms));
     assert_false(block_master_reported(world->blocks, true, &ago_ms));
 }
@@ -497,7 +501,7 @@ static void a_reported_block_without_a_file_is_freed(void **state)
     int64_t both[] = {BLOCK_A, BLOCK_B};
 
     assert_true(map_put(&world->gone, (uint64_t)BLOCK_A, world));
-    Alluxio__Grpc__Command *command = beat(world, live_worker(world, "one", both, 2), NULL, 0);
+    Alluxio__Grpc__Command *command = heartbeat(world, live_worker(world, "one", both, 2), NULL, 0);
     assert_int_equal(command->commandtype, ALLUXIO__GRPC__COMMAND_TYPE__Free);
     assert_int_equal(command->n_data, 1);
     assert_int_equal(command->data[0], BLOCK_A);
@@ -509,15 +513,16 @@ static void the_integrity_check_frees_blocks_whose_file_is_gone(void **state)
     int64_t both[] = {BLOCK_A, BLOCK_B};
     int64_t id = live_worker(world, "one", both, 2);
 
-    assert_int_equal(beat(world, id, NULL, 0)->commandtype, ALLUXIO__GRPC__COMMAND_TYPE__Nothing);
+    assert_int_equal(heartbeat(world, id, NULL, 0)->commandtype,
+                     ALLUXIO__GRPC__COMMAND_TYPE__Nothing);
     assert_true(map_put(&world->gone, (uint64_t)BLOCK_B, world));
     assert_int_equal(block_master_check_integrity(world->blocks), 0);
     assert_int_equal(block_master_check_integrity(world->blocks), 1);
-    assert_int_equal(beat(world, id, NULL, 0)->data[0], BLOCK_B);
+    assert_int_equal(heartbeat(world, id, NULL, 0)->data[0], BLOCK_B);
 }
 
-/* A client's data are on the worker, and the master knows it, before the journal has the file. */
-static void the_integrity_check_spares_a_file_that_is_being_made(void **state)
+/* A client's data is on the worker, and known to the master, before the file is journaled. */
+static void the_integrity_check_spares_a_file_being_created(void **state)
 {
     struct world *world = *state;
     int64_t id = live_worker(world, "one", NULL, 0);
@@ -527,35 +532,38 @@ static void the_integrity_check_spares_a_file_that_is_being_made(void **state)
     assert_true(map_put(&world->gone, (uint64_t)BLOCK_A, world));
     assert_int_equal(block_master_commit(world->blocks, &commit, NULL), ALX_OK);
     (void)block_master_check_integrity(world->blocks);
-    (void)map_remove(&world->gone, (uint64_t)BLOCK_A); /* now it has */
-    assert_int_equal(beat(world, id, NULL, 0)->commandtype, ALLUXIO__GRPC__COMMAND_TYPE__Nothing);
+    (void)map_remove(&world->gone, (uint64_t)BLOCK_A); /* the file is journaled now */
+    assert_int_equal(heartbeat(world, id, NULL, 0)->commandtype,
+                     ALLUXIO__GRPC__COMMAND_TYPE__Nothing);
     (void)block_master_check_integrity(world->blocks);
-    assert_int_equal(beat(world, id, NULL, 0)->commandtype, ALLUXIO__GRPC__COMMAND_TYPE__Nothing);
+    assert_int_equal(heartbeat(world, id, NULL, 0)->commandtype,
+                     ALLUXIO__GRPC__COMMAND_TYPE__Nothing);
 }
 
-/* The worker listed what it has, then a block was committed, then the list came. */
-static void a_block_committed_before_an_older_list_comes_is_not_lost(void **state)
+/* The worker builds its block list, then commits a block, and only then the list arrives. */
+static void a_stale_block_list_does_not_drop_a_committed_block(void **state)
 {
     struct world *world = *state;
     int64_t id = live_worker(world, "one", &BLOCK_B, 1);
     struct block_commit commit = {
         .worker_id = id, .block_id = (uint64_t)BLOCK_A, .used_bytes_on_tier = -1};
 
-    assert_int_equal(announce(world, "one"), id); /* it makes its list after this */
+    assert_int_equal(announce(world, "one"), id); /* the list is built after this */
     assert_int_equal(block_master_commit(world->blocks, &commit, NULL), ALX_OK);
-    lease(world, id);
-    assert_int_equal(enrol(world, id, &BLOCK_B, 1, NULL), ALX_OK);
+    acquire_lease(world, id);
+    assert_int_equal(register_worker(world, id, &BLOCK_B, 1, NULL), ALX_OK);
     assert_int_equal(replicas(world, BLOCK_A), 1);
     block_master_check_workers(world->blocks);
-    /* A heartbeat parts it from the lists that are made later. */
-    (void)beat(world, id, NULL, 0);
-    lease(world, id);
-    assert_int_equal(enrol(world, id, &BLOCK_B, 1, NULL), ALX_OK);
+    /* After a heartbeat, the commit no longer overrides a later list. */
+    (void)heartbeat(world, id, NULL, 0);
+    acquire_lease(world, id);
+    assert_int_equal(register_worker(world, id, &BLOCK_B, 1, NULL), ALX_OK);
     assert_int_equal(replicas(world, BLOCK_A), 0);
 }
 
-/* Its machine failed between the commit and the next heartbeat, and is back before it is missed. */
-static void a_block_committed_just_before_its_worker_lost_all_is_gone(void **state)
+/* The worker's machine crashes between the commit and the next heartbeat. It is back before the
+ * worker times out. */
+static void a_block_committed_just_before_a_worker_crash_is_dropped(void **state)
 {
     struct world *world = *state;
     int64_t id = live_worker(world, "one", NULL, 0);
@@ -597,7 +605,7 @@ static void a_committed_block_has_a_location_with_tier_and_medium(void **state)
     assert_int_equal(block_master_commit(world->blocks, &commit, NULL), ALX_INVALID_ARGUMENT);
 }
 
-static void packed_locations_are_those_of_the_messages(void **state)
+static void packed_locations_match_the_protobuf_encoding(void **state)
 {
     struct world *world = *state;
     uint8_t packed[4096];
@@ -623,7 +631,7 @@ static void packed_locations_are_those_of_the_messages(void **state)
                                             expected_bytes - 1, &presence) == SIZE_MAX);
 }
 
-static const char *chosen(struct world *world, uint32_t block_count, unsigned attempt)
+static const char *choose_host(struct world *world, uint32_t block_count, unsigned attempt)
 {
     const struct block_choice choice = {.container = id_container((uint64_t)BLOCK_A),
                                         .block_count = block_count,
@@ -634,29 +642,29 @@ static const char *chosen(struct world *world, uint32_t block_count, unsigned at
     return address == NULL ? "" : address->host;
 }
 
-static void whoever_holds_most_of_a_file_is_asked_and_then_each_other_one(void **state)
+static void the_worker_with_most_of_a_file_is_chosen_first(void **state)
 {
     struct world *world = *state;
     int64_t both[] = {BLOCK_A, BLOCK_B};
 
     live_worker(world, "last", &BLOCK_B, 1);
-    assert_string_equal(chosen(world, 2, 0), "");
-    assert_string_equal(chosen(world, 0, 0), "last");
+    assert_string_equal(choose_host(world, 2, 0), "");
+    assert_string_equal(choose_host(world, 0, 0), "last");
     live_worker(world, "first", &BLOCK_A, 1);
-    assert_string_equal(chosen(world, 2, 0), "first"); /* the last block may be short */
-    assert_string_equal(chosen(world, 2, 1), "last");
-    assert_string_equal(chosen(world, 2, 2), "first");
+    assert_string_equal(choose_host(world, 2, 0), "first"); /* the last block may be short */
+    assert_string_equal(choose_host(world, 2, 1), "last");
+    assert_string_equal(choose_host(world, 2, 2), "first");
     live_worker(world, "both", both, 2);
-    assert_string_equal(chosen(world, 2, 0), "both");
-    assert_string_not_equal(chosen(world, 2, 1), "both");
-    assert_string_not_equal(chosen(world, 2, 2), "both");
-    assert_string_not_equal(chosen(world, 2, 2), chosen(world, 2, 1));
-    assert_string_not_equal(chosen(world, 1, 0), "last");
-    assert_string_not_equal(chosen(world, 1, 1), "last");
-    assert_string_equal(chosen(world, 1, 2), "last");
+    assert_string_equal(choose_host(world, 2, 0), "both");
+    assert_string_not_equal(choose_host(world, 2, 1), "both");
+    assert_string_not_equal(choose_host(world, 2, 2), "both");
+    assert_string_not_equal(choose_host(world, 2, 2), choose_host(world, 2, 1));
+    assert_string_not_equal(choose_host(world, 1, 0), "last");
+    assert_string_not_equal(choose_host(world, 1, 1), "last");
+    assert_string_equal(choose_host(world, 1, 2), "last");
 }
 
-static void surplus_replicas_are_removed_from_all_but_the_kept(void **state)
+static void only_surplus_replicas_are_removed(void **state)
 {
     struct world *world = *state;
     int64_t one = live_worker(world, "one", &BLOCK_A, 1);
@@ -664,11 +672,11 @@ static void surplus_replicas_are_removed_from_all_but_the_kept(void **state)
 
     block_master_trim(world->blocks, (uint64_t)BLOCK_A, 1);
     block_master_trim(world->blocks, (uint64_t)BLOCK_A, 1);
-    size_t asked = beat(world, one, NULL, 0)->n_data + beat(world, two, NULL, 0)->n_data;
+    size_t asked = heartbeat(world, one, NULL, 0)->n_data + heartbeat(world, two, NULL, 0)->n_data;
     assert_int_equal(asked, 1);
 }
 
-static void safe_mode_ends_with_time_or_when_all_who_came_registered(void **state)
+static void safe_mode_ends_when_all_announced_workers_have_registered(void **state)
 {
     struct world *world = *state;
 
@@ -681,7 +689,7 @@ static void safe_mode_ends_with_time_or_when_all_who_came_registered(void **stat
     assert_false(block_master_in_safe_mode(world->blocks));
 }
 
-static void safe_mode_ends_with_time(void **state)
+static void safe_mode_ends_after_its_timeout(void **state)
 {
     struct world *world = *state;
 
@@ -692,7 +700,7 @@ static void safe_mode_ends_with_time(void **state)
     assert_false(block_master_in_safe_mode(world->blocks));
 }
 
-static void the_worker_list_has_the_asked_fields_of_the_asked_workers(void **state)
+static void the_worker_list_is_filtered_by_field_and_address(void **state)
 {
     struct world *world = *state;
     struct block_worker_filter filter = {.live = true};
@@ -727,8 +735,8 @@ static void the_worker_list_has_the_asked_fields_of_the_asked_workers(void **sta
     assert_non_null(strstr(err.message, "nobody"));
 }
 
-/* Two heartbeats of a worker that is to be stopped, with so many writes that have not ended. */
-static void leave(struct world *world, int64_t id, uint32_t writes)
+/* Send two heartbeats for a leaving worker that has @writes writes in progress. */
+static void report_leaving(struct world *world, int64_t id, uint32_t writes)
 {
     Alluxio__Grpc__Block__BlockHeartbeatPRequest request =
         ALLUXIO__GRPC__BLOCK__BLOCK_HEARTBEAT_PREQUEST__INIT;
@@ -761,7 +769,7 @@ static enum block_need need_unpersisted(struct world *world, int64_t block_id,
     return block_master_need(world->blocks, (uint64_t)block_id, &want, &avoided, world->arena, out);
 }
 
-static void keep(struct world *world, int64_t worker_id, int64_t block_id)
+static void commit_kept(struct world *world, int64_t worker_id, int64_t block_id)
 {
     struct block_commit commit = {.worker_id = worker_id,
                                   .block_id = (uint64_t)block_id,
@@ -771,7 +779,7 @@ static void keep(struct world *world, int64_t worker_id, int64_t block_id)
     assert_int_equal(block_master_commit(world->blocks, &commit, NULL), ALX_OK);
 }
 
-static void what_only_a_leaving_worker_has_is_copied_to_one_that_stays(void **state)
+static void the_last_replica_is_copied_off_a_leaving_worker(void **state)
 {
     struct world *world = *state;
     int64_t both[] = {BLOCK_A, BLOCK_B};
@@ -784,17 +792,17 @@ static void what_only_a_leaving_worker_has_is_copied_to_one_that_stays(void **st
 
     assert_int_equal(need(world, BLOCK_A, 1, &avoided, &copy), BLOCK_HAS_ENOUGH);
     assert_false(block_master_any_leaving(world->blocks));
-    leave(world, one, 1);
+    report_leaving(world, one, 1);
     assert_true(block_master_any_leaving(world->blocks));
     assert_int_equal(block_master_find(world->blocks, "one", 0, world->arena, &found, &err),
                      ALX_OK);
     assert_true(found.leaving && !found.idle && found.id == one);
-    leave(world, one, 0);
+    report_leaving(world, one, 0);
     assert_int_equal(block_master_find(world->blocks, "one", 0, world->arena, &found, &err),
                      ALX_OK);
     assert_true(found.idle);
     assert_int_equal(block_master_find(world->blocks, "one", 1, world->arena, &found, &err),
-                     ALX_NOT_FOUND); /* its web port is another one */
+                     ALX_NOT_FOUND); /* the web port differs */
     block_master_totals(world->blocks, &totals);
     assert_int_equal(totals.live_workers, 1);
     assert_int_equal(totals.leaving_workers, 1);
@@ -804,21 +812,24 @@ static void what_only_a_leaving_worker_has_is_copied_to_one_that_stays(void **st
     assert_int_equal(need_unpersisted(world, BLOCK_A, &copy), BLOCK_NEEDS_COPY);
     assert_int_equal(copy.to_id, two);
     assert_string_equal(copy.from->host, "one");
-    keep(world, two, BLOCK_A);
+    commit_kept(world, two, BLOCK_A);
     assert_int_equal(need_unpersisted(world, BLOCK_A, &copy), BLOCK_HAS_ENOUGH);
     assert_false(block_master_strands(world->blocks, one, (uint64_t)BLOCK_A));
     assert_int_equal(need(world, BLOCK_A, 1, &avoided, &copy), BLOCK_HAS_ENOUGH);
     assert_int_equal(need(world, BLOCK_A, 2, &avoided, &copy), BLOCK_NEEDS_WORKER);
 
-    /* Of two replicas that which stays is kept. */
+    /* Of two replicas, the one on the remaining worker is kept. */
     block_master_trim(world->blocks, (uint64_t)BLOCK_A, 1);
-    assert_int_equal(beat(world, two, NULL, 0)->commandtype, ALLUXIO__GRPC__COMMAND_TYPE__Nothing);
-    assert_int_equal(beat(world, one, NULL, 0)->commandtype, ALLUXIO__GRPC__COMMAND_TYPE__Free);
-    assert_false(block_master_any_leaving(world->blocks)); /* it says no more that it leaves */
+    assert_int_equal(heartbeat(world, two, NULL, 0)->commandtype,
+                     ALLUXIO__GRPC__COMMAND_TYPE__Nothing);
+    assert_int_equal(heartbeat(world, one, NULL, 0)->commandtype,
+                     ALLUXIO__GRPC__COMMAND_TYPE__Free);
+    /* its last heartbeat had no leaving flag */
+    assert_false(block_master_any_leaving(world->blocks));
 }
 
-/* As a client has them cached that reads from another host's worker. */
-static void an_evictable_copy_of_unpersisted_data_does_not_let_a_worker_go(void **state)
+/* Such a copy is cached when a client reads from the worker of another host. */
+static void an_evictable_copy_of_unpersisted_data_does_not_release_a_worker(void **state)
 {
     struct world *world = *state;
     int64_t one = live_worker(world, "one", &BLOCK_A, 1),
@@ -826,26 +837,27 @@ static void an_evictable_copy_of_unpersisted_data_does_not_let_a_worker_go(void 
     int64_t three = live_worker(world, "three", NULL, 0);
     struct block_copy copy = {0};
 
-    assert_int_equal(need_unpersisted(world, BLOCK_A, &copy), BLOCK_HAS_ENOUGH); /* nobody leaves */
-    leave(world, one, 0);
+    /* No worker is leaving yet. */
+    assert_int_equal(need_unpersisted(world, BLOCK_A, &copy), BLOCK_HAS_ENOUGH);
+    report_leaving(world, one, 0);
     assert_true(block_master_strands(world->blocks, one, (uint64_t)BLOCK_A));
     assert_int_equal(need_unpersisted(world, BLOCK_A, &copy), BLOCK_NEEDS_COPY);
-    assert_int_equal(copy.to_id, two); /* it only has to keep what it has */
+    assert_int_equal(copy.to_id, two); /* it only has to keep its copy */
     assert_string_equal(copy.from->host, "one");
-    keep(world, two, BLOCK_A);
+    commit_kept(world, two, BLOCK_A);
     assert_false(block_master_strands(world->blocks, one, (uint64_t)BLOCK_A));
 
-    /* It dies: long before it counts as lost, another one takes the block. */
+    /* Worker two dies. Another worker takes the block long before two counts as lost. */
     sim_clock_advance_ms(&world->clock, 20000);
-    leave(world, one, 0);
-    (void)beat(world, three, NULL, 0);
+    report_leaving(world, one, 0);
+    (void)heartbeat(world, three, NULL, 0);
     assert_true(block_master_strands(world->blocks, one, (uint64_t)BLOCK_A));
     assert_int_equal(need_unpersisted(world, BLOCK_A, &copy), BLOCK_NEEDS_COPY);
     assert_int_equal(copy.to_id, three);
     assert_string_equal(copy.from->host, "one");
 }
 
-static void a_lost_replica_is_made_by_whoever_has_room_and_answers(void **state)
+static void a_lost_replica_is_recreated_on_an_eligible_live_worker(void **state)
 {
     struct world *world = *state;
     int64_t one = live_worker(world, "one", &BLOCK_A, 1), two = live_worker(world, "two", NULL, 0);
@@ -858,9 +870,9 @@ static void a_lost_replica_is_made_by_whoever_has_room_and_answers(void **state)
     assert_int_equal(need(world, BLOCK_A, 2, &avoided, &copy), BLOCK_NEEDS_WORKER);
     map_deinit(&avoided);
     assert_int_equal(need(world, BLOCK_B, 1, &avoided, &copy), BLOCK_NEEDS_COPY);
-    assert_null(copy.from); /* nobody has it: it is in the under file system, if anywhere */
+    assert_null(copy.from); /* no worker has it: only the UFS can be the source */
     sim_clock_advance_ms(&world->clock, 20000);
-    (void)beat(world, one, NULL, 0);
+    (void)heartbeat(world, one, NULL, 0);
     assert_int_equal(need(world, BLOCK_A, 2, &avoided, &copy),
                      BLOCK_NEEDS_WORKER); /* two is silent */
 }
@@ -869,38 +881,38 @@ int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
-        T(the_same_address_gets_the_same_id_and_another_one_another),
+        T(worker_ids_are_stable_and_unique_per_address),
         T(registering_without_a_lease_is_unavailable),
-        T(leases_are_counted_and_come_back_with_the_registration),
+        T(leases_are_limited_and_released_by_registration),
         T(registering_again_leaves_exactly_the_listed_blocks),
-        T(a_registration_that_was_overtaken_leaves_nothing),
-        T(a_file_that_goes_while_a_worker_registers_is_freed_there),
+        T(a_superseded_registration_leaves_no_replicas),
+        T(a_file_deleted_during_registration_is_freed_on_the_worker),
         T(a_silent_worker_is_lost_with_its_blocks_and_asked_to_register),
-        T(a_worker_heard_since_the_check_began_is_not_lost),
-        T(losses_count_when_everybody_has_told_what_there_is),
+        T(a_heartbeat_during_the_check_keeps_the_worker_live),
+        T(losses_count_only_after_all_workers_have_reported),
         T(losses_count_early_once_all_expected_workers_have_reported),
         T(a_worker_that_comes_back_with_another_address_counts_once),
         T(a_lost_worker_is_forgotten_later),
-        T(a_freed_block_is_asked_for_until_the_worker_says_it_is_gone),
-        T(a_freed_file_gives_up_each_of_its_blocks),
+        T(free_is_resent_until_the_worker_confirms),
+        T(freeing_a_file_frees_each_of_its_blocks),
         T(all_blocks_of_a_file_are_freed_at_once),
-        T(what_a_worker_has_not_reported_yet_is_freed_too),
-        T(what_was_held_is_known_after_the_next_report_of_each_worker),
+        T(unreported_blocks_are_freed_too),
+        T(locations_are_complete_after_each_workers_next_report),
         T(a_reported_block_without_a_file_is_freed),
         T(the_integrity_check_frees_blocks_whose_file_is_gone),
-        T(the_integrity_check_spares_a_file_that_is_being_made),
-        T(a_block_committed_before_an_older_list_comes_is_not_lost),
-        T(a_block_committed_just_before_its_worker_lost_all_is_gone),
+        T(the_integrity_check_spares_a_file_being_created),
+        T(a_stale_block_list_does_not_drop_a_committed_block),
+        T(a_block_committed_just_before_a_worker_crash_is_dropped),
         T(a_committed_block_has_a_location_with_tier_and_medium),
-        T(packed_locations_are_those_of_the_messages),
-        T(whoever_holds_most_of_a_file_is_asked_and_then_each_other_one),
-        T(surplus_replicas_are_removed_from_all_but_the_kept),
-        T(what_only_a_leaving_worker_has_is_copied_to_one_that_stays),
-        T(an_evictable_copy_of_unpersisted_data_does_not_let_a_worker_go),
-        T(a_lost_replica_is_made_by_whoever_has_room_and_answers),
-        T(safe_mode_ends_with_time_or_when_all_who_came_registered),
-        T(safe_mode_ends_with_time),
-        T(the_worker_list_has_the_asked_fields_of_the_asked_workers),
+        T(packed_locations_match_the_protobuf_encoding),
+        T(the_worker_with_most_of_a_file_is_chosen_first),
+        T(only_surplus_replicas_are_removed),
+        T(the_last_replica_is_copied_off_a_leaving_worker),
+        T(an_evictable_copy_of_unpersisted_data_does_not_release_a_worker),
+        T(a_lost_replica_is_recreated_on_an_eligible_live_worker),
+        T(safe_mode_ends_when_all_announced_workers_have_registered),
+        T(safe_mode_ends_after_its_timeout),
+        T(the_worker_list_is_filtered_by_field_and_address),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

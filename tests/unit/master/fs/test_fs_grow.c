@@ -1,9 +1,9 @@
-/* Files of a store that grow in place: the store first, then the journal. The master dies between the two, the store is
- * full, or others have been there. */
+/* UFS files that grow in place: the UFS is changed first, then the journal. Covers a master crash
+ * between the two, a full UFS and external changes. */
 #include "common/base/messages.h"
 #include "store_fixture.h"
 
-static struct alx_error append_result; /* OK: as the store says */
+static struct alx_error append_result; /* injected error; OK: return the UFS's result */
 static uint64_t old_id;
 
 static enum alx_code append_then(struct ufs *ufs, const char *path, const struct ufs_status *known,
@@ -21,8 +21,8 @@ static enum alx_code append_then(struct ufs *ufs, const char *path, const struct
     return code;
 }
 
-/* "/new" is written through, beside a file that the store has. */
-static void begin(void)
+/* Create "/new" as a write-through file, next to a file that the UFS has. */
+static void create_new_file(void)
 {
     Alluxio__Grpc__File__CreateFilePRequest request =
         ALLUXIO__GRPC__FILE__CREATE_FILE_PREQUEST__INIT;
@@ -40,7 +40,7 @@ static void begin(void)
     assert_int_equal(ask(FILE_SYSTEM "CreateFile", &request.base), ALX_OK);
 }
 
-/* "/new" has the three bytes of "/a", and @more. */
+/* Replace "/a" with "/new", which consists of the three bytes of "/a" followed by @more. */
 static enum alx_code grow(int64_t number, const char *more)
 {
     Alluxd__Posix__GrowFilePRequest request = ALLUXD__POSIX__GROW_FILE_PREQUEST__INIT;
@@ -75,11 +75,11 @@ static int set_up_file(void **state)
     shell("printf one >ufs/a && ln ufs/a ufs/link");
     compare();
     old_id = id_of("/a");
-    begin();
+    create_new_file();
     return result;
 }
 
-static void the_store_gets_only_what_is_new(void **state)
+static void only_the_new_data_is_written_to_the_ufs(void **state)
 {
     uint64_t id = id_of("/new");
 
@@ -88,12 +88,12 @@ static void the_store_gets_only_what_is_new(void **state)
     assert_int_equal(id_of("/a"), id);
     assert_int_equal(namespace_grown_into(master.ns, old_id), id);
     expect_grown("onetwo");
-    shell("test \"$(cat ufs/link)\" = onetwo"); /* as after any program */
-    assert_int_equal(grow(1, "two"), ALX_OK);   /* the answer was lost */
+    shell("test \"$(cat ufs/link)\" = onetwo"); /* hard links see it, as with any append */
+    assert_int_equal(grow(1, "two"), ALX_OK);   /* retry after a lost reply */
     expect_grown("onetwo");
 }
 
-static void it_is_there_once_when_the_master_has_died(void **state)
+static void a_retry_after_a_master_crash_appends_once(void **state)
 {
     (void)state;
     atomic_store(&after_change, die);
@@ -104,7 +104,7 @@ static void it_is_there_once_when_the_master_has_died(void **state)
     expect_grown("onetwo");
 }
 
-static void it_is_there_once_when_the_longer_file_was_found_meanwhile(void **state)
+static void a_retry_after_a_crash_and_a_sync_appends_once(void **state)
 {
     uint64_t found;
 
@@ -126,7 +126,7 @@ static void die_half_way(void)
     shell("truncate -s 4 ufs/a");
 }
 
-static void the_rest_follows_when_half_of_it_was_written(void **state)
+static void a_retry_completes_a_partial_append(void **state)
 {
     (void)state;
     atomic_store(&after_change, die_half_way);
@@ -137,7 +137,7 @@ static void the_rest_follows_when_half_of_it_was_written(void **state)
     expect_grown("onetwo");
 }
 
-static void another_call_finds_the_longer_file(void **state)
+static void a_different_call_does_not_append_to_the_grown_file(void **state)
 {
     (void)state;
     atomic_store(&after_change, die);
@@ -149,7 +149,7 @@ static void another_call_finds_the_longer_file(void **state)
     shell("test \"$(cat ufs/a)\" = onetwo");
 }
 
-static void what_others_have_changed_in_the_store_is_left_alone(void **state)
+static void an_externally_changed_file_is_left_alone(void **state)
 {
     static const char *const changes[] = {"printf ONE >ufs/a", "printf two >>ufs/a",
                                           "rm ufs/a && printf one >ufs/a", "rm ufs/a"};
@@ -163,21 +163,21 @@ static void what_others_have_changed_in_the_store_is_left_alone(void **state)
     assert_int_equal(id_of("/a"), old_id);
 }
 
-static void append_in_the_store(void)
+static void append_in_ufs(void)
 {
     shell("printf 3 >>ufs/a");
 }
 
-static void who_appends_in_the_store_at_the_same_time_loses_nothing(void **state)
+static void a_concurrent_external_append_is_not_lost(void **state)
 {
     (void)state;
-    atomic_store(&after_change, append_in_the_store);
+    atomic_store(&after_change, append_in_ufs);
     assert_int_equal(grow(1, "two"), ALX_OK);
     compare();
     expect_grown("onetwo3");
 }
 
-static void a_full_store_is_an_error(void **state)
+static void a_full_ufs_fails_the_call(void **state)
 {
     (void)state;
     (void)alx_fail(&append_result, ALX_RESOURCE_EXHAUSTED, "full");
@@ -185,7 +185,7 @@ static void a_full_store_is_an_error(void **state)
     assert_int_equal(id_of("/a"), old_id);
 }
 
-static void other_stores_get_the_whole_file(void **state)
+static void a_ufs_without_append_returns_unimplemented(void **state)
 {
     (void)state;
     driver.can.grows = false;
@@ -198,15 +198,15 @@ static void other_stores_get_the_whole_file(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(the_store_gets_only_what_is_new),
-        TEST(it_is_there_once_when_the_master_has_died),
-        TEST(it_is_there_once_when_the_longer_file_was_found_meanwhile),
-        TEST(the_rest_follows_when_half_of_it_was_written),
-        TEST(another_call_finds_the_longer_file),
-        TEST(what_others_have_changed_in_the_store_is_left_alone),
-        TEST(who_appends_in_the_store_at_the_same_time_loses_nothing),
-        TEST(a_full_store_is_an_error),
-        TEST(other_stores_get_the_whole_file),
+        TEST(only_the_new_data_is_written_to_the_ufs),
+        TEST(a_retry_after_a_master_crash_appends_once),
+        TEST(a_retry_after_a_crash_and_a_sync_appends_once),
+        TEST(a_retry_completes_a_partial_append),
+        TEST(a_different_call_does_not_append_to_the_grown_file),
+        TEST(an_externally_changed_file_is_left_alone),
+        TEST(a_concurrent_external_append_is_not_lost),
+        TEST(a_full_ufs_fails_the_call),
+        TEST(a_ufs_without_append_returns_unimplemented),
     };
 
     log_set_level(LOG_LEVEL_WARN);

@@ -1,30 +1,31 @@
-/* A directory that is lent while it gets to the under file system. */
+/* Persisting a directory while it is delegated to a client. */
 #include "store_fixture.h"
 
 #include "master/persist/persist_ancestors.h"
 
 #define POSIX "/alluxd.posix.PosixService/"
 
-static Alluxd__Posix__DelegationRequest wish = ALLUXD__POSIX__DELEGATION_REQUEST__INIT;
+static Alluxd__Posix__DelegationRequest delegation_request =
+    ALLUXD__POSIX__DELEGATION_REQUEST__INIT;
 
-/* A loan is short, and this machine may be slow: its clock stands still. */
+/* Freeze the delegation clock: delegations are short, and the test machine may be slow. */
 static uint64_t second_ns(const struct clock *clock)
 {
     (void)clock;
     return 1000000000;
 }
 
-static const struct clock still = {.mono_ns = second_ns};
+static const struct clock frozen_clock = {.mono_ns = second_ns};
 
-static int set_up_lending(void **state)
+static int set_up_delegation(void **state)
 {
     int result = set_up(state);
 
     delegations_free(master.delegations);
-    master.delegations = delegations_new(&still);
-    wish.knows_names = 0;
-    wish.has_path_hash = 1;
-    wish.path_hash = hash_bytes("/d", 2);
+    master.delegations = delegations_new(&frozen_clock);
+    delegation_request.knows_names = 0;
+    delegation_request.has_path_hash = 1;
+    delegation_request.path_hash = hash_bytes("/d", 2);
     return result;
 }
 
@@ -39,7 +40,7 @@ static void make_directory(const char *path)
     options.writetype = ALLUXIO__GRPC__FILE__WRITE_PTYPE__MUST_CACHE;
     request.path = (char *)(uintptr_t)path;
     request.options = &options;
-    request.delegation = &wish;
+    request.delegation = &delegation_request;
     assert_int_equal(ask(POSIX "MakeDirectory", &request.base), ALX_OK);
 }
 
@@ -53,67 +54,66 @@ static void persist(const char *path)
     shell("test -d ufs%s", path);
 }
 
-/* The client makes an empty file, and would go on to make files by itself. */
-static bool goes_on(const char *path)
+/* Create and commit an empty file. Return true if the reply extends the delegation. */
+static bool commit_keeps_delegation(const char *path)
 {
     Alluxd__Posix__CommitFilePRequest request = ALLUXD__POSIX__COMMIT_FILE_PREQUEST__INIT;
     struct arena *arena = arena_new(1 << 20);
     ProtobufCMessage *reply;
     struct alx_error err;
-    bool lent;
+    bool delegated;
 
     assert_int_equal(create(2, path), ALX_OK);
     request.has_file_id = request.has_length = 1;
     request.file_id = (int64_t)id_of(path);
     request.operation_id = call_options(3)->operationid;
-    request.delegation = &wish;
+    request.delegation = &delegation_request;
     must(rpc_channel_unary(channel, POSIX "CommitFile", &request.base, READY_MS,
                            &alluxd__posix__commit_file_presponse__descriptor, arena, &reply, &err),
          &err);
-    lent = ((const Alluxd__Posix__CommitFilePResponse *)reply)->delegation != NULL;
+    delegated = ((const Alluxd__Posix__CommitFilePResponse *)reply)->delegation != NULL;
     arena_free(arena);
-    return lent;
+    return delegated;
 }
 
-static void a_new_directory_stays_lent_when_the_store_gets_it(void **state)
+static void a_new_directory_stays_delegated_when_persisted(void **state)
 {
     (void)state;
     make_directory("/d");
-    wish.has_knows_names = wish.knows_names = 1;
+    delegation_request.has_knows_names = delegation_request.knows_names = 1;
     persist("/d");
-    assert_true(goes_on("/d/a"));
+    assert_true(commit_keeps_delegation("/d/a"));
 }
 
-static void who_has_a_directory_that_the_store_had_does_not_know_all_its_names(void **state)
+static void delegation_ends_if_the_ufs_already_had_the_directory(void **state)
 {
     (void)state;
     make_directory("/d");
-    wish.has_knows_names = wish.knows_names = 1;
+    delegation_request.has_knows_names = delegation_request.knows_names = 1;
     shell("mkdir ufs/d && touch ufs/d/theirs");
     persist("/d");
-    assert_false(goes_on("/d/a"));
+    assert_false(commit_keeps_delegation("/d/a"));
 }
 
-/* It would go on to make files where nobody looks for them. */
-static void who_knows_a_directory_by_an_old_path_does_not_keep_it(void **state)
+/* Otherwise the client would keep creating files under a stale path. */
+static void delegation_ends_if_the_client_has_a_stale_path(void **state)
 {
     (void)state;
     make_directory("/d");
-    wish.has_knows_names = wish.knows_names = 1;
-    wish.path_hash = hash_bytes("/old", 4);
-    assert_false(goes_on("/d/a"));
+    delegation_request.has_knows_names = delegation_request.knows_names = 1;
+    delegation_request.path_hash = hash_bytes("/old", 4);
+    assert_false(commit_keeps_delegation("/d/a"));
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_new_directory_stays_lent_when_the_store_gets_it,
-                                        set_up_lending, tear_down),
-        cmocka_unit_test_setup_teardown(
-            who_has_a_directory_that_the_store_had_does_not_know_all_its_names, set_up_lending,
-            tear_down),
-        cmocka_unit_test_setup_teardown(who_knows_a_directory_by_an_old_path_does_not_keep_it,
-                                        set_up_lending, tear_down),
+        cmocka_unit_test_setup_teardown(a_new_directory_stays_delegated_when_persisted,
+                                        set_up_delegation, tear_down),
+        cmocka_unit_test_setup_teardown(delegation_ends_if_the_ufs_already_had_the_directory,
+                                        set_up_delegation, tear_down),
+        cmocka_unit_test_setup_teardown(delegation_ends_if_the_client_has_a_stale_path,
+                                        set_up_delegation, tear_down),
     };
 
     log_set_level(LOG_LEVEL_WARN);

@@ -1,31 +1,31 @@
-/* Calls that change files of an under file system: first there, then in the journal. The master dies between the
- * two, or somebody compares them. */
+/* Calls that change UFS files: the UFS is changed first, then the journal. Covers a master crash or
+ * a metadata sync between the two. */
 #include <time.h>
 
 #include "common/base/messages.h"
 #include "master/fs/lister.h"
 #include "store_fixture.h"
 
-/* ---------------------------------------------------------------- renames that were half done */
+/* ---------------------------------------------------------------- interrupted renames */
 
-/* A call of somebody else may come before the rename is repeated, and before the master has looked at what its
- * predecessor left: then it waits. */
+/* Another client's call may arrive before the rename is retried, and before the new master has
+ * recovered the pending renames. That call must wait. */
 
-/* /a is renamed to /b, and the master dies. */
-static void rename_half(bool replace)
+/* Rename /a to /b in the UFS, and crash the master before the rename is journaled. */
+static void crash_during_rename(bool replace)
 {
     atomic_store(&after_change, die);
     assert_int_equal(move(1, "/a", "/b", replace), ALX_OK);
     start_again();
-    assert_int_not_equal(id_of("/a"), 0); /* for all that the journal knows */
+    assert_int_not_equal(id_of("/a"), 0); /* the journal still has the old name */
 }
 
-static void whoever_removes_the_old_name_comes_too_late(void **state)
+static void deleting_the_old_name_after_a_crash_fails(void **state)
 {
     uint64_t id = make_in_store("a", "one");
 
     (void)state;
-    rename_half(false);
+    crash_during_rename(false);
     while_it_waits = finish_moves;
     assert_int_equal(delete_path(2, "/a"), ALX_NOT_FOUND);
     assert_int_equal(move(1, "/a", "/b", false), ALX_OK);
@@ -33,12 +33,12 @@ static void whoever_removes_the_old_name_comes_too_late(void **state)
     expect("b", id, "one");
 }
 
-static void whoever_renames_it_elsewhere_comes_too_late(void **state)
+static void renaming_the_old_name_after_a_crash_fails(void **state)
 {
     uint64_t id = make_in_store("a", "one");
 
     (void)state;
-    rename_half(false);
+    crash_during_rename(false);
     while_it_waits = finish_moves;
     assert_int_equal(move(2, "/a", "/c", true), ALX_NOT_FOUND);
     assert_int_equal(move(1, "/a", "/b", false), ALX_OK);
@@ -46,12 +46,12 @@ static void whoever_renames_it_elsewhere_comes_too_late(void **state)
     expect("c", 0, NULL);
 }
 
-static void whoever_removes_the_new_name_removes_the_renamed_file(void **state)
+static void deleting_the_new_name_deletes_the_renamed_file(void **state)
 {
     (void)state;
     (void)make_in_store("a", "one");
     (void)make_in_store("b", "two");
-    rename_half(true);
+    crash_during_rename(true);
     while_it_waits = finish_moves;
     assert_int_equal(delete_path(2, "/b"), ALX_OK);
     assert_int_equal(move(1, "/a", "/b", true), ALX_OK);
@@ -59,21 +59,21 @@ static void whoever_removes_the_new_name_removes_the_renamed_file(void **state)
     expect("b", 0, NULL);
 }
 
-static void it_is_done_though_nobody_repeats_the_call(void **state)
+static void an_interrupted_rename_completes_without_a_retry(void **state)
 {
     uint64_t id = make_in_store("a", "one");
 
     (void)state;
     (void)make_in_store("b", "two");
-    rename_half(true);
+    crash_during_rename(true);
     finish_moves();
     expect("a", 0, NULL);
     expect("b", id, "one");
-    assert_int_equal(move(2, "/b", "/c", false), ALX_OK); /* as ever */
+    assert_int_equal(move(2, "/b", "/c", false), ALX_OK); /* later renames work normally */
     expect("c", id, "one");
 }
 
-static void a_directory_is_renamed_with_what_is_in_it(void **state)
+static void an_interrupted_directory_rename_keeps_its_children(void **state)
 {
     uint64_t id, replaced;
 
@@ -83,7 +83,7 @@ static void a_directory_is_renamed_with_what_is_in_it(void **state)
     id = id_of("/a");
     replaced = id_of("/b");
     assert_true(id != 0 && replaced != 0);
-    rename_half(true);
+    crash_during_rename(true);
     finish_moves();
     assert_int_equal(id_of("/a"), 0);
     assert_int_equal(id_of("/b"), id);
@@ -91,12 +91,12 @@ static void a_directory_is_renamed_with_what_is_in_it(void **state)
     shell("test -e ufs/b/file && ! test -e ufs/a");
 }
 
-static void what_has_come_to_the_new_name_stays(void **state)
+static void a_file_created_at_the_new_name_is_kept(void **state)
 {
     uint64_t id = make_in_store("a", "one"), other;
 
     (void)state;
-    rename_half(false);
+    crash_during_rename(false);
     assert_int_equal(create(2, "/b"), ALX_OK);
     other = id_of("/b");
     finish_moves();
@@ -106,7 +106,7 @@ static void what_has_come_to_the_new_name_stays(void **state)
     shell("test \"$(cat ufs/a)\" = one");
 }
 
-static void a_rename_that_the_store_makes_late_is_done(void **state)
+static void a_rename_that_the_ufs_applies_late_completes(void **state)
 {
     uint64_t id = make_in_store("a", "one");
 
@@ -114,14 +114,14 @@ static void a_rename_that_the_store_makes_late_is_done(void **state)
     (void)make_in_store("b", "two");
     hangs = true;
     assert_int_equal(move(1, "/a", "/b", true), ALX_DEADLINE_EXCEEDED);
-    finish_moves(); /* it is at the old path */
+    finish_moves(); /* the file is still at the old path */
     shell("mv ufs/a ufs/b");
     assert_int_equal(move(1, "/a", "/b", true), ALX_OK);
     expect("a", 0, NULL);
     expect("b", id, "one");
 }
 
-static void what_others_have_removed_is_not_renamed(void **state)
+static void an_externally_deleted_file_is_not_renamed(void **state)
 {
     uint64_t id;
 
@@ -135,11 +135,11 @@ static void what_others_have_removed_is_not_renamed(void **state)
     expect("b", id, "two");
 }
 
-static void a_removal_is_repeated(void **state)
+static void a_delete_can_be_retried_after_a_crash(void **state)
 {
     (void)state;
     (void)make_in_store("a", "one");
-    (void)make_in_store("b", "two"); /* an empty store might be one that is not mounted */
+    (void)make_in_store("b", "two"); /* an empty UFS could be taken for an unmounted one */
     atomic_store(&after_change, die);
     assert_int_equal(delete_path(2, "/a"), ALX_OK);
     start_again();
@@ -149,8 +149,8 @@ static void a_removal_is_repeated(void **state)
     expect("a", 0, NULL);
 }
 
-/* The first version noted copies alone. */
-static void a_copy_is_taken_back_that_the_first_version_noted(void **state)
+/* The first version of the record format was written only for copies. */
+static void a_copy_recorded_in_the_old_format_is_rolled_back(void **state)
 {
     Alluxd__Journal__Command command =
         journal_command(master.clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_KEYS);
@@ -184,27 +184,27 @@ static void a_copy_is_taken_back_that_the_first_version_noted(void **state)
 
 static enum alx_code seen;
 
-static void look_for_nothing(void)
+static void look_up_absent_name(void)
 {
     seen = look_at("/a/nothing");
 }
 
-/* It may last for minutes. */
+/* The copy can take minutes. */
 static void absent_names_are_looked_up_while_their_directory_is_copied(void **state)
 {
     (void)state;
     shell("mkdir ufs/a && echo one >ufs/a/file");
     compare();
     only_copy(ALX_OK);
-    atomic_store(&after_change, look_for_nothing);
+    atomic_store(&after_change, look_up_absent_name);
     assert_int_equal(move(1, "/a", "/b", false), ALX_OK);
     assert_int_equal(seen, ALX_NOT_FOUND);
     assert_int_equal(look_at("/b/file"), ALX_OK);
 }
 
-/* ---------------------------------------------------------------- renames of a master that stood still */
+/* ---------------------------------------------------------------- renames on a stalled master */
 
-/* Another one may lead. */
+/* Expire the leader lease, so that another master may be the leader. */
 static void lose_lead(void)
 {
     atomic_store(&master.journal->lease_ms, 0);
@@ -215,13 +215,13 @@ static void lose_lead_before_the_journal(void)
     atomic_store(&before_command, lose_lead);
 }
 
-/* The other one has changed nothing, and this one leads again. */
+/* Regain leadership. The other master has changed nothing. */
 static void lead_again(void)
 {
     finish_moves();
     assert_int_equal(copies_ended, 0);
     atomic_store(&master.journal->lease_ms, UINT64_MAX);
-    finish_moves(); /* finds that it must look again */
+    finish_moves(); /* finds that it must check again */
     assert_int_equal(copies_ended, 0);
     finish_moves();
     assert_int_equal(copies_ended, 1);
@@ -235,7 +235,7 @@ static void copies_stay_when_another_master_may_need_them(void **state)
     shell("mkdir ufs/a && echo one >ufs/a/file");
     compare();
     id = id_of("/a");
-    only_copy(ALX_NOT_FOUND); /* the other one has begun to delete the originals */
+    only_copy(ALX_NOT_FOUND); /* the other master has begun to delete the originals */
     atomic_store(&after_change, lose_lead);
     assert_int_equal(move(1, "/a", "/b", false), ALX_UNAVAILABLE);
     shell("test -e ufs/b/file");
@@ -259,7 +259,8 @@ static void originals_stay_when_another_master_may_have_replaced_them(void **sta
     expect("b", id, "one");
 }
 
-/* A symbolic link that only the namespace has. When it replaces a file, that leaves the UFS. */
+/* Create a symbolic link in the namespace only. Renaming it over a file removes that file from the
+ * UFS. */
 static enum alx_code make_cached_link(int64_t number, const char *path)
 {
     Alluxd__Posix__MakeLinkPRequest request = ALLUXD__POSIX__MAKE_LINK_PREQUEST__INIT;
@@ -274,30 +275,30 @@ static enum alx_code make_cached_link(int64_t number, const char *path)
 
 static void refuse_and_write_b(void)
 {
-    /* The rename has found another state, so the journal refuses it. */
+    /* Change the state that the rename saw, so that the journal rejects it. */
     set_persistence(ALLUXD__JOURNAL__PERSISTENCE__TO_BE_PERSISTED);
     shell("printf new >ufs/b");
 }
 
-static void what_another_master_has_persisted_is_not_replaced_by_the_old_content(void **state)
+static void rollback_does_not_overwrite_another_masters_file(void **state)
 {
     (void)state;
     (void)make_in_store("b", "old");
     assert_int_equal(make_cached_link(1, "/a"), ALX_OK);
-    atomic_store(&after_change, refuse_and_write_b); /* when the old content is hidden */
+    atomic_store(&after_change, refuse_and_write_b); /* runs once the old version is hidden */
     assert_int_equal(move(2, "/a", "/b", true), ALX_UNAVAILABLE);
     assert_null(atomic_load(&after_change));
     shell("test \"$(cat ufs/b)\" = new");
 }
 
-/* ---------------------------------------------------------------- attributes of what is replaced */
+/* ---------------------------------------------------------------- attributes of a replaced file */
 
-#define UNTIL_IT_WAITS_NS 100000000 /* a change that does not wait for its turn is made by then */
+#define UNTIL_IT_WAITS_NS 100000000 /* enough for a change that does not wait for the lock */
 
 static struct asked chmod_call;
 static uint8_t chmod_packed[512];
 
-/* Answered while the rename waits, or after it. */
+/* Start a chmod of /a. Its reply arrives during the rename or after it. */
 static void begin_chmod(void)
 {
     Alluxio__Grpc__File__SetAttributePRequest request =
@@ -328,7 +329,7 @@ static void begin_chmod(void)
     }
 }
 
-static void a_mode_is_not_set_on_what_just_takes_the_place_in_the_store(void **state)
+static void chmod_during_a_replace_keeps_ufs_and_namespace_equal(void **state)
 {
     struct namespace_lookup found;
     struct stat status;
@@ -351,19 +352,20 @@ static void a_mode_is_not_set_on_what_just_takes_the_place_in_the_store(void **s
     assert_int_equal(found.inode.mode & 07777, status.st_mode & 07777);
 }
 
-/* ---------------------------------------------------------------- what the journal does not take */
+/* ---------------------------------------------------------------- changes that the journal
+ * rejects */
 
 static void change_a(void)
 {
     set_persistence(ALLUXD__JOURNAL__PERSISTENCE__TO_BE_PERSISTED);
 }
 
-static void a_rename_that_the_journal_refuses_is_undone_in_the_store(void **state)
+static void a_rename_rejected_by_the_journal_is_undone_in_the_ufs(void **state)
 {
     uint64_t id = make_in_store("a", "one");
 
     (void)state;
-    atomic_store(&after_change, change_a); /* so that the journal finds another state */
+    atomic_store(&after_change, change_a); /* makes the journal's precondition fail */
     assert_int_equal(move(1, "/a", "/b", false), ALX_UNAVAILABLE);
     assert_int_equal(id_of("/a"), id);
     assert_int_equal(id_of("/b"), 0);
@@ -375,7 +377,7 @@ static void refuse_changes(void)
     atomic_fetch_add(&master.journal->waiting, PROPOSALS_WAITING_MAX);
 }
 
-static void a_rename_that_the_journal_does_not_take_is_done_later(void **state)
+static void a_rename_completes_later_if_the_journal_is_busy(void **state)
 {
     uint64_t id = make_in_store("a", "one");
 
@@ -388,30 +390,30 @@ static void a_rename_that_the_journal_does_not_take_is_done_later(void **state)
     expect("b", id, "one");
 }
 
-/* ---------------------------------------------------------------- what the store alone has at the new path */
+/* ---------------------------------------------------------------- hidden rename targets */
 
-/* The link /a, which the UFS lacks, is to replace /b. The journal does not say whether it has made the change. */
-static void replace_without_answer(void)
+/* Rename the link /a, which is not in the UFS, over /b. The journal leaves the outcome unknown. */
+static void replace_with_unknown_outcome(void)
 {
     (void)make_in_store("b", "old");
     assert_int_equal(make_cached_link(1, "/a"), ALX_OK);
     atomic_store(&after_change, refuse_changes);
     assert_int_equal(move(2, "/a", "/b", true), ALX_UNAVAILABLE);
     atomic_fetch_sub(&master.journal->waiting, PROPOSALS_WAITING_MAX);
-    shell("! test -e ufs/b"); /* or somebody would load it, when the new one is removed */
+    shell("! test -e ufs/b"); /* else it would be loaded once the new /b is removed */
 }
 
-static void it_comes_back_when_the_change_was_not_made(void **state)
+static void the_target_is_restored_if_the_rename_was_not_journaled(void **state)
 {
     (void)state;
-    replace_without_answer();
+    replace_with_unknown_outcome();
     finish_moves();
-    compare(); /* the store gave it another time of change */
+    compare(); /* its ctime changed in the UFS */
     expect("b", id_of("/b"), "old");
     assert_int_not_equal(id_of("/a"), 0);
 }
 
-static void it_goes_when_the_change_was_made(void **state)
+static void the_target_is_deleted_if_the_rename_was_journaled(void **state)
 {
     Alluxd__Journal__Command command =
         journal_command(master.clock, ALLUXD__JOURNAL__COMMAND__CHANGE_RENAME);
@@ -420,7 +422,7 @@ static void it_goes_when_the_change_was_made(void **state)
     struct alx_error err;
 
     (void)state;
-    replace_without_answer();
+    replace_with_unknown_outcome();
     change.has_id = change.has_parent_id = change.has_to_parent_id = 1;
     change.id = id_of("/a");
     change.parent_id = change.to_parent_id = id_of("/");
@@ -434,29 +436,29 @@ static void it_goes_when_the_change_was_made(void **state)
     shell("test -z \"$(ls -A ufs)\"");
 }
 
-static void die_with_store(void)
+static void die_and_snapshot_ufs(void)
 {
     die();
     shell("cp -a ufs kept");
 }
 
-static void it_comes_back_when_the_master_dies(void **state)
+static void the_target_is_restored_after_a_master_crash(void **state)
 {
     (void)state;
     (void)make_in_store("b", "old");
-    (void)make_in_store("c", "another"); /* a store that is empty all at once is not believed */
+    (void)make_in_store("c", "another"); /* a suddenly empty UFS is not trusted */
     assert_int_equal(make_cached_link(1, "/a"), ALX_OK);
-    atomic_store(&after_change, die_with_store);
+    atomic_store(&after_change, die_and_snapshot_ufs);
     assert_int_equal(move(2, "/a", "/b", true), ALX_OK);
     shell("! test -e kept/b && cp -a kept/. ufs");
     start_again();
-    assert_int_equal(delete_path(3, "/a"), ALX_OK); /* as a program does whose rename has failed */
+    assert_int_equal(delete_path(3, "/a"), ALX_OK); /* as a program does after a failed rename */
     finish_moves();
     compare();
     expect("b", id_of("/b"), "old");
 }
 
-/* ---------------------------------------------------------------- directories that are written through */
+/* ---------------------------------------------------------------- write-through directories */
 
 static enum alx_code make_through(const char *path)
 {
@@ -473,7 +475,7 @@ static enum alx_code make_through(const char *path)
     return ask(FILE_SYSTEM "CreateDirectory", &request.base);
 }
 
-/* By a command: whoever is asked for it might wait for its turn. */
+/* Create directories with a journal command, because an RPC could wait for the lock. */
 static void make_chain(Alluxd__Journal__NewInode **inodes, size_t count)
 {
     Alluxd__Journal__Command command =
@@ -482,7 +484,7 @@ static void make_chain(Alluxd__Journal__NewInode **inodes, size_t count)
     struct namespace_result result;
     struct alx_error err;
 
-    shell("test -e ufs/d"); /* the other one is already there */
+    shell("test -e ufs/d"); /* the racing call has already created it in the UFS */
     create.has_parent_id = 1;
     create.parent_id = id_of("/");
     create.n_inodes = count;
@@ -503,7 +505,7 @@ static Alluxd__Journal__NewInode new_directory(char *name)
     return inode;
 }
 
-/* In the namespace alone. */
+/* Create /d in the namespace only. */
 static void make_d(void)
 {
     Alluxd__Journal__NewInode inode = new_directory((char[]){"d"}), *inodes[] = {&inode};
@@ -511,7 +513,7 @@ static void make_d(void)
     make_chain(inodes, 1);
 }
 
-/* Somebody has persisted /d since, for something else in it. */
+/* Create /d/deep, with /d persisted as if for another file in it. */
 static void make_d_deep(void)
 {
     Alluxd__Journal__NewInode d = new_directory((char[]){"d"});
@@ -522,17 +524,17 @@ static void make_d_deep(void)
     make_chain(inodes, 2);
 }
 
-static void a_directory_that_another_client_made_first_does_not_come_back(void **state)
+static void a_lost_mkdir_race_leaves_no_ufs_directory(void **state)
 {
     (void)state;
-    (void)make_in_store("a", "one"); /* an empty store might be one that is not mounted */
+    (void)make_in_store("a", "one"); /* an empty UFS could be taken for an unmounted one */
     atomic_store(&before_command, make_d);
     assert_int_equal(make_through("/d"), ALX_ALREADY_EXISTS);
     assert_int_equal(delete_path(2, "/d"), ALX_OK);
     expect("d", 0, NULL);
 }
 
-static void what_others_have_persisted_stays(void **state)
+static void mkdir_rollback_keeps_a_persisted_parent(void **state)
 {
     (void)state;
     (void)make_in_store("a", "one");
@@ -541,7 +543,7 @@ static void what_others_have_persisted_stays(void **state)
     shell("test -e ufs/d && ! test -e ufs/d/deep");
 }
 
-static void what_is_made_in_it_goes_with_it(void **state)
+static void a_concurrently_created_parent_is_deleted_from_the_ufs(void **state)
 {
     (void)state;
     (void)make_in_store("a", "one");
@@ -570,7 +572,7 @@ static enum alx_code set_time(void)
     return ask("/alluxd.posix.PosixService/SetTimes", &request.base);
 }
 
-static void a_time_that_is_carried_late_is_no_new_content(void **state)
+static void a_late_ufs_mtime_update_is_not_a_new_version(void **state)
 {
     uint64_t id = make_in_store("a", "one");
 
@@ -579,16 +581,16 @@ static void a_time_that_is_carried_late_is_no_new_content(void **state)
     atomic_store(&before_command, persist_a);
     atomic_store(&after_change, compare);
     assert_int_equal(set_time(), ALX_OK);
-    assert_null(atomic_load(&after_change)); /* the store has the time */
+    assert_null(atomic_load(&after_change)); /* the time was set in the UFS */
     expect("a", id, "one");
 }
 
-static sem_t store_answers;
+static sem_t ufs_released;
 
-static void wait_for_store(struct pool_job *job)
+static void block_ufs_thread(struct pool_job *job)
 {
     (void)job;
-    (void)sem_wait(&store_answers);
+    (void)sem_wait(&ufs_released);
 }
 
 static void rewrite_a(void)
@@ -596,20 +598,20 @@ static void rewrite_a(void)
     set_persistence(ALLUXD__JOURNAL__PERSISTENCE__NOT_PERSISTED);
     atomic_store(&before_command, persist_a);
     for (unsigned i = 0; i < STORE_THREADS; i++) {
-        sem_post(&store_answers);
+        sem_post(&ufs_released);
     }
 }
 
-static void a_file_that_is_rewritten_meanwhile_gets_its_time(void **state)
+static void a_concurrently_rewritten_file_gets_its_mtime(void **state)
 {
-    static struct pool_job jobs[STORE_THREADS]; /* a thread may enter its own late */
+    static struct pool_job jobs[STORE_THREADS]; /* static: a thread may start its job late */
     uint64_t id = make_in_store("a", "one");
     struct alx_error err;
 
     (void)state;
-    assert_int_equal(sem_init(&store_answers, 0, 0), 0);
+    assert_int_equal(sem_init(&ufs_released, 0, 0), 0);
     for (unsigned i = 0; i < STORE_THREADS; i++) {
-        jobs[i].run = wait_for_store;
+        jobs[i].run = block_ufs_thread;
         must(pool_submit(mount->pool, &jobs[i], &err), &err);
     }
     while_it_waits = rewrite_a;
@@ -619,32 +621,32 @@ static void a_file_that_is_rewritten_meanwhile_gets_its_time(void **state)
     expect("a", id, "one");
 }
 
-static struct ufs_change in_the_way = {.path = "/a", .kind = UFS_CHANGE_TREE};
+static struct ufs_change conflicting_change = {.path = "/a", .kind = UFS_CHANGE_TREE};
 
-static void give_up(void)
+static void cancel_waiting_call(void)
 {
     rpc_request_cancel(waiting);
-    assert_int_equal(look_at_root(), ALX_OK); /* the master has heard it */
-    ufs_guard_end(master.guard, &in_the_way);
+    assert_int_equal(look_at_root(), ALX_OK); /* the master has seen the cancellation */
+    ufs_guard_end(master.guard, &conflicting_change);
 }
 
-static void the_store_gets_a_time_though_its_caller_gave_up(void **state)
+static void the_ufs_mtime_is_set_even_if_the_caller_cancels(void **state)
 {
     uint64_t id = make_in_store("a", "one");
 
     (void)state;
     set_persistence(ALLUXD__JOURNAL__PERSISTENCE__NOT_PERSISTED);
     atomic_store(&before_command, persist_a);
-    ufs_guard_begin(master.guard, &in_the_way);
-    while_it_waits = give_up;
+    ufs_guard_begin(master.guard, &conflicting_change);
+    while_it_waits = cancel_waiting_call;
     assert_int_equal(set_time(), ALX_CANCELLED);
-    stop(); /* when the call has ended */
+    stop(); /* waits for the call to end */
     shell("test $(stat -c %%Y ufs/a) = 1000");
     start();
     expect("a", id, "one");
 }
 
-/* ---------------------------------------------------------------- calls for others */
+/* ---------------------------------------------------------------- impersonation */
 
 static enum alx_code remove_as(const char *user_field, const char *path)
 {
@@ -662,7 +664,7 @@ static enum alx_code remove_as(const char *user_field, const char *path)
     return ask(FILE_SYSTEM "Remove", &request.base);
 }
 
-static void who_calls_for_a_user_has_his_rights_alone(void **state)
+static void an_impersonating_caller_has_only_the_users_rights(void **state)
 {
     (void)state;
     shell("mkdir -m 1777 ufs/tmp && touch ufs/tmp/theirs ufs/tmp/own && chown 4711 ufs/tmp/own");
@@ -676,7 +678,7 @@ static void who_calls_for_a_user_has_his_rights_alone(void **state)
 
 /* ---------------------------------------------------------------- listings */
 
-static void look_at_all(void)
+static void sync_recursively(void)
 {
     struct sync_task task = {
         .sync = master.sync, .path = "/", .depth = SYNC_RECURSIVE, .load = SYNC_LOAD_ALWAYS};
@@ -685,7 +687,7 @@ static void look_at_all(void)
     must(sync_task_run(&task, &err), &err);
 }
 
-/* A listing of /d, of which half was given when @meanwhile comes. Returns how it ends. */
+/* List /d and run @meanwhile after half of the entries. Return the listing's final status. */
 static enum alx_code list_while(void (*meanwhile)(void), size_t *out_items)
 {
     const struct lister_options options = {.path = "/d", .shown_path = "/d"};
@@ -698,12 +700,12 @@ static enum alx_code list_while(void (*meanwhile)(void), size_t *out_items)
     enum alx_code code;
 
     shell("mkdir ufs/d && touch $(seq -f ufs/d/%%g 300)");
-    look_at_all();
+    sync_recursively();
     must(lister_new(&master, &caller, &options, &lister, &err), &err);
     must(lister_fill(lister, 0x0A, 150, SIZE_MAX, &out, out_items, &end, &err), &err);
     assert_int_equal(*out_items, 150);
     meanwhile();
-    look_at_all();
+    sync_recursively();
     code = lister_fill(lister, 0x0A, SIZE_MAX, SIZE_MAX, &out, &items, &end, &err);
     *out_items += code == ALX_OK ? items : 0;
     lister_free(lister);
@@ -711,12 +713,12 @@ static enum alx_code list_while(void (*meanwhile)(void), size_t *out_items)
     return code;
 }
 
-static void rename_in_store(void)
+static void rename_in_ufs(void)
 {
     shell("mv ufs/d ufs/e");
 }
 
-static void remove_here(void)
+static void remove_by_rpc(void)
 {
     Alluxio__Grpc__File__DeletePRequest request = ALLUXIO__GRPC__FILE__DELETE_PREQUEST__INIT;
     Alluxio__Grpc__File__DeletePOptions options = ALLUXIO__GRPC__FILE__DELETE_POPTIONS__INIT;
@@ -732,9 +734,9 @@ static void a_listing_ends_early_only_when_the_rest_is_gone(void **state)
     size_t items;
 
     (void)state;
-    assert_int_equal(list_while(remove_here, &items), ALX_OK);
+    assert_int_equal(list_while(remove_by_rpc, &items), ALX_OK);
     assert_int_equal(items, 150);
-    assert_int_equal(list_while(rename_in_store, &items), ALX_UNAVAILABLE);
+    assert_int_equal(list_while(rename_in_ufs, &items), ALX_UNAVAILABLE);
 }
 
 static enum alx_code list_by_id(uint64_t id)
@@ -746,21 +748,22 @@ static enum alx_code list_by_id(uint64_t id)
     return ask("/alluxd.posix.PosixService/ListDirectory", &request.base);
 }
 
-/* Whatever else has gone from a store: `rm -r` and a listing at once are no error. */
-static void a_directory_that_a_client_removed_is_told_from_one_that_the_store_renamed(void **state)
+/* A listing that races with `rm -r` must not fail, even if other directories have vanished from the
+ * UFS. */
+static void listing_distinguishes_a_delete_from_a_ufs_rename(void **state)
 {
     uint64_t removed[2], renamed[2];
 
     (void)state;
     shell("mkdir -p ufs/d/deep ufs/e/deep && touch ufs/d/deep/file ufs/e/deep/file");
-    look_at_all();
+    sync_recursively();
     removed[0] = id_of("/d");
     removed[1] = id_of("/d/deep");
     renamed[0] = id_of("/e");
     renamed[1] = id_of("/e/deep");
     shell("mv ufs/e ufs/f");
-    look_at_all();
-    remove_here();
+    sync_recursively();
+    remove_by_rpc();
     for (size_t i = 0; i < 2; i++) {
         assert_int_equal(list_by_id(removed[i]), ALX_NOT_FOUND);
         assert_int_equal(list_by_id(renamed[i]), ALX_FAILED_PRECONDITION);
@@ -776,7 +779,7 @@ static enum alx_code refuse_to_delete(struct ufs *ufs, const char *from, const c
     return alx_fail(err, ALX_PERMISSION_DENIED, "%s: no right to delete", from);
 }
 
-static void originals_that_the_store_keeps_are_told_of_and_shown(void **state)
+static void undeletable_originals_are_reported_and_stay_visible(void **state)
 {
     uint64_t id;
 
@@ -820,24 +823,25 @@ static void a_directory_is_not_copied_where_nothing_may_be_deleted(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_mode_is_not_set_on_what_just_takes_the_place_in_the_store,
+        cmocka_unit_test_setup_teardown(chmod_during_a_replace_keeps_ufs_and_namespace_equal,
                                         set_up, tear_down),
-        cmocka_unit_test_setup_teardown(whoever_removes_the_old_name_comes_too_late, set_up,
+        cmocka_unit_test_setup_teardown(deleting_the_old_name_after_a_crash_fails, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(whoever_renames_it_elsewhere_comes_too_late, set_up,
+        cmocka_unit_test_setup_teardown(renaming_the_old_name_after_a_crash_fails, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(whoever_removes_the_new_name_removes_the_renamed_file,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(it_is_done_though_nobody_repeats_the_call, set_up,
+        cmocka_unit_test_setup_teardown(deleting_the_new_name_deletes_the_renamed_file, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(a_directory_is_renamed_with_what_is_in_it, set_up,
+        cmocka_unit_test_setup_teardown(an_interrupted_rename_completes_without_a_retry, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(what_has_come_to_the_new_name_stays, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_rename_that_the_store_makes_late_is_done, set_up,
+        cmocka_unit_test_setup_teardown(an_interrupted_directory_rename_keeps_its_children, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(what_others_have_removed_is_not_renamed, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_removal_is_repeated, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_copy_is_taken_back_that_the_first_version_noted, set_up,
+        cmocka_unit_test_setup_teardown(a_file_created_at_the_new_name_is_kept, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_rename_that_the_ufs_applies_late_completes, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(an_externally_deleted_file_is_not_renamed, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(a_delete_can_be_retried_after_a_crash, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_copy_recorded_in_the_old_format_is_rolled_back, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(absent_names_are_looked_up_while_their_directory_is_copied,
                                         set_up, tear_down),
@@ -845,36 +849,37 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(originals_stay_when_another_master_may_have_replaced_them,
                                         set_up, tear_down),
-        cmocka_unit_test_setup_teardown(
-            what_another_master_has_persisted_is_not_replaced_by_the_old_content, set_up,
-            tear_down),
-        cmocka_unit_test_setup_teardown(a_rename_that_the_journal_refuses_is_undone_in_the_store,
+        cmocka_unit_test_setup_teardown(rollback_does_not_overwrite_another_masters_file, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(a_rename_rejected_by_the_journal_is_undone_in_the_ufs,
                                         set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_rename_that_the_journal_does_not_take_is_done_later,
+        cmocka_unit_test_setup_teardown(a_rename_completes_later_if_the_journal_is_busy, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(the_target_is_restored_if_the_rename_was_not_journaled,
                                         set_up, tear_down),
-        cmocka_unit_test_setup_teardown(it_comes_back_when_the_change_was_not_made, set_up,
+        cmocka_unit_test_setup_teardown(the_target_is_deleted_if_the_rename_was_journaled, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(it_goes_when_the_change_was_made, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(it_comes_back_when_the_master_dies, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(
-            a_directory_that_another_client_made_first_does_not_come_back, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(what_others_have_persisted_stays, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(what_is_made_in_it_goes_with_it, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_time_that_is_carried_late_is_no_new_content, set_up,
+        cmocka_unit_test_setup_teardown(the_target_is_restored_after_a_master_crash, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(a_file_that_is_rewritten_meanwhile_gets_its_time, set_up,
+        cmocka_unit_test_setup_teardown(a_lost_mkdir_race_leaves_no_ufs_directory, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(the_store_gets_a_time_though_its_caller_gave_up, set_up,
+        cmocka_unit_test_setup_teardown(mkdir_rollback_keeps_a_persisted_parent, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_concurrently_created_parent_is_deleted_from_the_ufs,
+                                        set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_late_ufs_mtime_update_is_not_a_new_version, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(who_calls_for_a_user_has_his_rights_alone, set_up,
+        cmocka_unit_test_setup_teardown(a_concurrently_rewritten_file_gets_its_mtime, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(the_ufs_mtime_is_set_even_if_the_caller_cancels, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(an_impersonating_caller_has_only_the_users_rights, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(a_listing_ends_early_only_when_the_rest_is_gone, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(
-            a_directory_that_a_client_removed_is_told_from_one_that_the_store_renamed, set_up,
-            tear_down),
-        cmocka_unit_test_setup_teardown(originals_that_the_store_keeps_are_told_of_and_shown,
-                                        set_up, tear_down),
+        cmocka_unit_test_setup_teardown(listing_distinguishes_a_delete_from_a_ufs_rename, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(undeletable_originals_are_reported_and_stay_visible, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(a_directory_is_not_copied_where_nothing_may_be_deleted,
                                         set_up, tear_down),
     };

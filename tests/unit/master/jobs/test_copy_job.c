@@ -1,5 +1,5 @@
-/* Copies by jobs, over a whole master. Its worker is the test's: it makes the copies by the master's own calls, and
- * persists them as the store lets it. All files are empty. */
+/* Copy jobs on a complete master. A fake worker creates the copies through the master's RPCs, and
+ * persists them unless a UFS error is injected. All files are empty. */
 #include "store_fixture.h"
 
 #include "alluxd/worker.pb-c.h"
@@ -11,10 +11,10 @@
 #define WORKER "/alluxd.worker.WorkerControl/"
 
 static struct rpc_server *worker;
-static _Atomic int refusal; /* of the store: an enum alx_code */
+static _Atomic int ufs_error; /* injected UFS error: an enum alx_code */
 static struct arena *arena;
 
-/* ---------------------------------------------------------------- a worker */
+/* ---------------------------------------------------------------- fake worker */
 
 static void reply_or_fail(struct rpc_call *call, const struct alx_error *err,
                           const ProtobufCMessage *reply)
@@ -82,7 +82,7 @@ static enum alx_code remove_source(const Alluxd__Worker__CopyRequest *wanted)
     return ask(FILE_SYSTEM "Remove", &request.base);
 }
 
-/* What the worker does at the master's n-th request from now on: it waits for the test. */
+/* The worker blocks on the n-th request from now until the test releases it. */
 static _Atomic int hold_at;
 static sem_t held, released;
 
@@ -110,7 +110,7 @@ static void on_persist(void *service, struct rpc_call *call, struct rpc_bytes by
     struct alx_error err = {0};
     const Alluxd__Worker__PersistFileRequest *wanted = (const void *)rpc_call_unpack(
         call, &alluxd__worker__persist_file_request__descriptor, bytes, &err);
-    enum alx_code code = (enum alx_code)atomic_load(&refusal);
+    enum alx_code code = (enum alx_code)atomic_load(&ufs_error);
 
     (void)service;
     if (code == ALX_OK) {
@@ -146,7 +146,7 @@ static void register_worker(uint16_t port)
     must(block_registration_finish(registration, &err), &err);
 }
 
-static int begin(void **state)
+static int set_up_jobs(void **state)
 {
     const struct rpc_server_options options = {.name = "worker", .loops = 1};
     struct rpc_address address = {.host = "127.0.0.1"};
@@ -154,7 +154,7 @@ static int begin(void **state)
     uint16_t port;
 
     log_set_level(LOG_LEVEL_ERROR);
-    atomic_store(&refusal, ALX_OK);
+    atomic_store(&ufs_error, ALX_OK);
     (void)set_up(state);
     must(conf_set(conf, CONF_ALLUXIO_MASTER_PERSISTENCE_INITIAL_INTERVAL, "1ms",
                   CONF_SOURCE_RUNTIME, &err),
@@ -169,7 +169,7 @@ static int begin(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int tear_down_jobs(void **state)
 {
     arena_free(arena);
     jobs_free(master.jobs);
@@ -206,7 +206,7 @@ static int64_t submit(const char *path, const char *target)
     return submit_either(path, target, false);
 }
 
-static const Alluxd__Jobs__Progress *look(int64_t id)
+static const Alluxd__Jobs__Progress *get_progress(int64_t id)
 {
     const struct jobs_filter filter = {.id = id};
     Alluxd__Jobs__Job **found;
@@ -223,7 +223,7 @@ static const Alluxd__Jobs__Progress *await_end(int64_t id)
 {
     const Alluxd__Jobs__Progress *progress;
 
-    while ((progress = look(id))->end_ms == 0) {
+    while ((progress = get_progress(id))->end_ms == 0) {
         (void)usleep(1000);
     }
     return progress;
@@ -231,18 +231,18 @@ static const Alluxd__Jobs__Progress *await_end(int64_t id)
 
 static void await_reason(int64_t id, const char *part)
 {
-    while (strstr(look(id)->reason, part) == NULL) {
+    while (strstr(get_progress(id)->reason, part) == NULL) {
         (void)usleep(1000);
     }
 }
 
-static void a_copy_that_the_store_refuses_fails_with_its_reason(void **state)
+static void a_copy_rejected_by_the_ufs_fails_with_its_reason(void **state)
 {
     const Alluxd__Jobs__Progress *progress;
 
     (void)state;
     shell("mkdir ufs/d && touch ufs/d/a ufs/d/b");
-    atomic_store(&refusal, ALX_PERMISSION_DENIED);
+    atomic_store(&ufs_error, ALX_PERMISSION_DENIED);
     progress = await_end(submit("/d", "/e"));
     assert_int_equal(progress->state, ALLUXD__JOBS__STATE__FAILED);
     assert_int_equal(progress->files, 0);
@@ -251,19 +251,19 @@ static void a_copy_that_the_store_refuses_fails_with_its_reason(void **state)
     assert_non_null(strstr(progress->failures[0]->reason, "the bucket says PERMISSION_DENIED"));
 }
 
-static bool is_resting(int64_t id)
+static bool is_backing_off(int64_t id)
 {
-    return look(id)->rests_until_ms != 0;
+    return get_progress(id)->rests_until_ms != 0;
 }
 
-static void jobs_that_wait_for_a_store_leave_their_places_to_others(void **state)
+static void jobs_waiting_for_the_ufs_yield_their_slots(void **state)
 {
     int64_t ids[JOBS_RUNNING_MAX], other;
     char target[16];
 
     (void)state;
     shell("touch ufs/a");
-    atomic_store(&refusal, ALX_UNAVAILABLE);
+    atomic_store(&ufs_error, ALX_UNAVAILABLE);
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
         (void)snprintf(target, sizeof(target), "/b%u", i);
         ids[i] = submit("/a", target);
@@ -273,34 +273,34 @@ static void jobs_that_wait_for_a_store_leave_their_places_to_others(void **state
     }
     atomic_store(&later_ms, 11000);
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
-        while (!is_resting(ids[i])) {
+        while (!is_backing_off(ids[i])) {
             (void)usleep(1000);
         }
     }
-    other = submit("/absent", "/c"); /* it needs no store */
+    other = submit("/absent", "/c"); /* needs no UFS */
     assert_int_equal(await_end(other)->state, ALLUXD__JOBS__STATE__FAILED);
-    atomic_store(&refusal, ALX_OK);
-    atomic_fetch_add(&later_ms, 40000); /* so that all go on */
+    atomic_store(&ufs_error, ALX_OK);
+    atomic_fetch_add(&later_ms, 40000); /* so that all jobs resume */
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
         assert_int_equal(await_end(ids[i])->state, ALLUXD__JOBS__STATE__SUCCEEDED);
     }
 }
 
-static void a_store_that_stays_away_is_given_up(void **state)
+static void a_job_fails_if_the_ufs_stays_unavailable(void **state)
 {
     const Alluxd__Jobs__Progress *progress;
     int64_t id;
 
     (void)state;
     shell("touch ufs/a");
-    atomic_store(&refusal, ALX_UNAVAILABLE);
+    atomic_store(&ufs_error, ALX_UNAVAILABLE);
     id = submit("/a", "/b");
     await_reason(id, "the bucket says UNAVAILABLE");
-    do { /* an attempt that runs meanwhile seems to do well */
+    do { /* an attempt in progress looks healthy, so repeat */
         atomic_fetch_add(&later_ms, 3700000);
         (void)usleep(10000);
-    } while (look(id)->end_ms == 0);
-    progress = look(id);
+    } while (get_progress(id)->end_ms == 0);
+    progress = get_progress(id);
     assert_int_equal(progress->state, ALLUXD__JOBS__STATE__FAILED);
     assert_int_equal(progress->files_failed, 1);
     assert_non_null(strstr(progress->failures[0]->reason, "the bucket says UNAVAILABLE"));
@@ -308,7 +308,7 @@ static void a_store_that_stays_away_is_given_up(void **state)
 
 /* ---------------------------------------------------------------- moves */
 
-static const char *why_it_stays(const Alluxd__Jobs__Progress *progress, const char *path)
+static const char *failure_reason(const Alluxd__Jobs__Progress *progress, const char *path)
 {
     for (size_t i = 0; i < progress->n_failures; i++) {
         if (strcmp(progress->failures[i]->path, path) == 0) {
@@ -318,34 +318,35 @@ static const char *why_it_stays(const Alluxd__Jobs__Progress *progress, const ch
     return "";
 }
 
-static void what_is_changed_or_added_while_it_is_moved_stays(void **state)
+static void files_changed_or_added_during_a_move_stay(void **state)
 {
     const Alluxd__Jobs__Progress *progress;
     int64_t id;
 
     (void)state;
     shell("mkdir -p ufs/d/sub && touch ufs/d/a ufs/d/b ufs/d/c ufs/d/sub/f");
-    atomic_store(&refusal, ALX_UNAVAILABLE);
+    atomic_store(&ufs_error, ALX_UNAVAILABLE);
     id = submit_either("/d", "/e", true);
     await_reason(id, "/e/a is persisted: ");
     shell("printf new >ufs/d/b && touch ufs/d/added ufs/d/sub/added");
-    assert_int_equal(create(1, "/d/.1-0-ab.other"), ALX_OK); /* nobody writes a file anew by this */
+    /* not the name of a rewrite in progress */
+    assert_int_equal(create(1, "/d/.1-0-ab.other"), ALX_OK);
     assert_int_equal(create(2, "/d/written"), ALX_OK);
-    atomic_store(&refusal, ALX_OK);
+    atomic_store(&ufs_error, ALX_OK);
     progress = await_end(id);
     assert_int_equal(progress->state, ALLUXD__JOBS__STATE__FAILED);
     assert_int_equal(progress->files, 3);
-    assert_non_null(strstr(why_it_stays(progress, "/d/b"), "changed meanwhile"));
-    assert_non_null(strstr(why_it_stays(progress, "/d/written"), "changed or added"));
-    assert_non_null(strstr(why_it_stays(progress, "/d/added"), "changed or added"));
-    assert_non_null(strstr(why_it_stays(progress, "/d/sub/added"), "changed or added"));
+    assert_non_null(strstr(failure_reason(progress, "/d/b"), "changed meanwhile"));
+    assert_non_null(strstr(failure_reason(progress, "/d/written"), "changed or added"));
+    assert_non_null(strstr(failure_reason(progress, "/d/added"), "changed or added"));
+    assert_non_null(strstr(failure_reason(progress, "/d/sub/added"), "changed or added"));
     assert_int_equal(progress->files_failed, 5);
     shell("test \"$(ls ufs/d ufs/d/sub | xargs)\" = 'ufs/d: added b sub ufs/d/sub: added'");
     shell("test \"$(ls ufs/e ufs/e/sub | xargs)\" = 'ufs/e: a b c sub ufs/e/sub: f'");
     shell("test \"$(cat ufs/d/b)\" = new");
 }
 
-static void files_beside_one_that_is_written_anew_stay(void **state)
+static void files_next_to_a_rewrite_in_progress_stay(void **state)
 {
     const Alluxd__Jobs__Progress *progress;
 
@@ -355,11 +356,11 @@ static void files_beside_one_that_is_written_anew_stay(void **state)
     assert_int_equal(look_at("/d/a"), ALX_OK);
     assert_int_equal(create(1, "/d/.77-0-ab.alluxio-fuse"), ALX_OK);
     progress = await_end(submit_either("/d", "/e", true));
-    assert_non_null(strstr(why_it_stays(progress, "/d/a"), "may be open"));
+    assert_non_null(strstr(failure_reason(progress, "/d/a"), "may be open"));
     shell("test -e ufs/d/a");
 }
 
-/* As Alluxio's shell does when it has had a tree copied. */
+/* Delete @path as Alluxio's shell does after it has copied a tree. */
 static enum alx_code delete_unchecked(const char *path)
 {
     Alluxio__Grpc__File__DeletePRequest request = ALLUXIO__GRPC__FILE__DELETE_PREQUEST__INIT;
@@ -387,8 +388,9 @@ static void a_client_that_moves_by_copying_loses_nothing(void **state)
     shell("! test -e ufs/f && test -e ufs/g/a");
 }
 
-/* Another master leads from the n-th request to the worker on, which does that request all the same, and late. */
-static void a_move_goes_on_under_the_next_leader_from_any_step(void **state)
+/* The leader changes at the n-th request to the worker. The worker still executes that request, but
+ * late. */
+static void a_move_resumes_after_failover_at_any_step(void **state)
 {
     bool reached = true;
     struct alx_error err;
@@ -404,7 +406,7 @@ static void a_move_goes_on_under_the_next_leader_from_any_step(void **state)
         (void)snprintf(target, sizeof(target), "/e%d", n);
         atomic_store(&hold_at, n);
         int64_t id = submit_either(path, target, true);
-        while ((reached = sem_trywait(&held) == 0) == false && look(id)->end_ms == 0) {
+        while ((reached = sem_trywait(&held) == 0) == false && get_progress(id)->end_ms == 0) {
             (void)usleep(1000);
         }
         if (reached) {
@@ -424,18 +426,18 @@ static void a_move_goes_on_under_the_next_leader_from_any_step(void **state)
     atomic_store(&hold_at, 0);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up_jobs, tear_down_jobs)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_copy_that_the_store_refuses_fails_with_its_reason),
-        TEST(jobs_that_wait_for_a_store_leave_their_places_to_others),
-        TEST(a_store_that_stays_away_is_given_up),
-        TEST(what_is_changed_or_added_while_it_is_moved_stays),
-        TEST(files_beside_one_that_is_written_anew_stay),
+        TEST(a_copy_rejected_by_the_ufs_fails_with_its_reason),
+        TEST(jobs_waiting_for_the_ufs_yield_their_slots),
+        TEST(a_job_fails_if_the_ufs_stays_unavailable),
+        TEST(files_changed_or_added_during_a_move_stay),
+        TEST(files_next_to_a_rewrite_in_progress_stay),
         TEST(a_client_that_moves_by_copying_loses_nothing),
-        TEST(a_move_goes_on_under_the_next_leader_from_any_step),
+        TEST(a_move_resumes_after_failover_at_any_step),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Jobs over a real journal. No worker is there, so that a load goes on waiting for one. */
+/* Jobs on a real journal. There are no workers, so a load keeps waiting for one. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -49,7 +49,7 @@ static int set_up(void **state)
     master = (struct master){.conf = conf, .clock = clock_real(), .block_size_bytes = 1 << 20};
     journal_options_init(&options);
     options.folder = journal;
-    options.address = "127.0.0.1:19200"; /* alone, it does not listen there */
+    options.address = "127.0.0.1:19200"; /* a single master does not listen on it */
     options.free_bytes_min = 1;
     must(journal_format(&options, &err), &err);
     must(namespace_new(NULL, &master.ns, &err), &err);
@@ -107,8 +107,8 @@ static struct jobs_submitted submit(const char *path, uint64_t bandwidth)
     return submit_load(path, "alice", load);
 }
 
-/* NULL: there is none. */
-static const Alluxd__Jobs__Job *get(int64_t id)
+/* Return job @id, or NULL if it does not exist. */
+static const Alluxd__Jobs__Job *get_job(int64_t id)
 {
     const struct jobs_filter filter = {.id = id};
     Alluxd__Jobs__Job **found;
@@ -128,7 +128,7 @@ static bool cancel(int64_t id)
     return stopped;
 }
 
-static void a_path_has_one_load_which_takes_over_new_options(void **state)
+static void resubmitting_a_load_updates_its_options(void **state)
 {
     struct jobs_submitted first = submit("/a", 0), again = submit("/a", 5), other = submit("/b", 0);
 
@@ -136,11 +136,11 @@ static void a_path_has_one_load_which_takes_over_new_options(void **state)
     assert_true(first.is_new && other.is_new && !again.is_new);
     assert_int_equal(first.id, again.id);
     assert_int_not_equal(first.id, other.id);
-    assert_int_equal(get(first.id)->plan->load->bandwidth, 5);
-    assert_int_equal(get(first.id)->progress->state, ALLUXD__JOBS__STATE__RUNNING);
+    assert_int_equal(get_job(first.id)->plan->load->bandwidth, 5);
+    assert_int_equal(get_job(first.id)->progress->state, ALLUXD__JOBS__STATE__RUNNING);
 }
 
-static void whoever_wants_something_else_has_a_job_of_his_own(void **state)
+static void a_different_user_or_placement_gets_a_new_job(void **state)
 {
     struct jobs_submitted first = submit("/a", 5);
     Alluxd__Jobs__Load copies = ALLUXD__JOBS__LOAD__INIT, elsewhere = ALLUXD__JOBS__LOAD__INIT,
@@ -158,8 +158,8 @@ static void whoever_wants_something_else_has_a_job_of_his_own(void **state)
     elsewhere.n_excluded_localities = 1;
     elsewhere.excluded_localities = hosts;
     assert_true(submit_load("/a", "alice", elsewhere).is_new);
-    assert_true(submit_load("/a", "bob", same).is_new); /* he does not take away the limit */
-    assert_int_equal(get(first.id)->plan->load->bandwidth, 5);
+    assert_true(submit_load("/a", "bob", same).is_new); /* Bob does not lift Alice's limit */
+    assert_int_equal(get_job(first.id)->plan->load->bandwidth, 5);
     same.replication = 1;
     assert_int_equal(submit_load("/a", "alice", same).id, first.id);
 }
@@ -175,7 +175,7 @@ static int64_t choose(const char *user)
     return jobs_choose(found, count, user)->id;
 }
 
-static void of_several_jobs_at_a_path_the_users_own_is_meant(void **state)
+static void the_users_own_job_is_chosen_among_several(void **state)
 {
     Alluxd__Jobs__Load load = ALLUXD__JOBS__LOAD__INIT;
     int64_t alice = submit("/a", 0).id, bob, last;
@@ -193,7 +193,7 @@ static void of_several_jobs_at_a_path_the_users_own_is_meant(void **state)
     assert_int_equal(choose("root"), bob);
 }
 
-static void a_cancelled_job_is_stopped_for_good(void **state)
+static void a_cancelled_job_stays_stopped(void **state)
 {
     struct jobs_submitted job = submit("/a", 0);
     struct alx_error err;
@@ -201,16 +201,16 @@ static void a_cancelled_job_is_stopped_for_good(void **state)
 
     (void)state;
     assert_true(cancel(job.id));
-    assert_int_equal(get(job.id)->progress->state, ALLUXD__JOBS__STATE__STOPPED);
+    assert_int_equal(get_job(job.id)->progress->state, ALLUXD__JOBS__STATE__STOPPED);
     assert_false(cancel(job.id));
     assert_int_equal(jobs_cancel(jobs, job.id + 1, &stopped, &err), ALX_NOT_FOUND);
     jobs_free(jobs);
     must(jobs_new(&master, &jobs, &err), &err);
-    assert_int_equal(get(job.id)->progress->state, ALLUXD__JOBS__STATE__STOPPED);
+    assert_int_equal(get_job(job.id)->progress->state, ALLUXD__JOBS__STATE__STOPPED);
     assert_true(submit("/a", 0).is_new);
 }
 
-static void the_next_leader_has_the_job(void **state)
+static void a_job_survives_failover(void **state)
 {
     struct jobs_submitted job = submit("/a", 7);
     struct alx_error err;
@@ -218,15 +218,15 @@ static void the_next_leader_has_the_job(void **state)
     (void)state;
     jobs_free(jobs);
     must(jobs_new(&master, &jobs, &err), &err);
-    assert_int_equal(get(job.id)->progress->state, ALLUXD__JOBS__STATE__RUNNING);
+    assert_int_equal(get_job(job.id)->progress->state, ALLUXD__JOBS__STATE__RUNNING);
     assert_false(submit("/a", 7).is_new);
-    while (get(job.id)->progress->run_ms == 0) { /* it runs again */
+    while (get_job(job.id)->progress->run_ms == 0) { /* wait until it runs again */
         (void)usleep(1000);
     }
     assert_true(cancel(job.id));
 }
 
-static void what_ended_long_ago_is_forgotten(void **state)
+static void finished_jobs_expire(void **state)
 {
     struct jobs_submitted job = submit("/a", 0);
     struct sim_clock later;
@@ -238,7 +238,7 @@ static void what_ended_long_ago_is_forgotten(void **state)
     sim_clock_init(&later, clock_wall_ms(clock_real()) + 2 * 3600 * 1000);
     master.clock = &later.clock;
     must(jobs_new(&master, &jobs, &err), &err);
-    while (get(job.id) != NULL) {
+    while (get_job(job.id) != NULL) {
         (void)usleep(1000);
     }
     jobs_free(jobs);
@@ -246,7 +246,7 @@ static void what_ended_long_ago_is_forgotten(void **state)
     master.clock = clock_real();
 }
 
-static void what_ran_for_long_is_kept_as_long(void **state)
+static void long_running_jobs_are_retained_longer(void **state)
 {
     const uint64_t minute_ms = 60000;
     struct jobs_submitted slow, quick;
@@ -265,17 +265,17 @@ static void what_ran_for_long_is_kept_as_long(void **state)
     sim_clock_advance_ms(&clock, 30 * minute_ms);
     assert_true(cancel(slow.id));
     sim_clock_advance_ms(&clock, 31 * minute_ms);
-    (void)submit("/other", 0); /* so that jobs are looked through at once */
-    while (get(quick.id) != NULL) {
+    (void)submit("/other", 0); /* triggers a scan of the jobs */
+    while (get_job(quick.id) != NULL) {
         (void)usleep(1000);
     }
-    assert_non_null(get(slow.id));
+    assert_non_null(get_job(slow.id));
     jobs_free(jobs);
     jobs = NULL;
     master.clock = clock_real();
 }
 
-/* As many as a master takes, in one entry of the journal. */
+/* Add the maximum number of active jobs, in one journal entry. */
 static void add_jobs(void)
 {
     static char names[JOBS_ACTIVE_MAX][16];
@@ -301,7 +301,7 @@ static void add_jobs(void)
     must(journal_change(master.journal, &command, &result, &err), &err);
 }
 
-static void jobs_that_are_too_many_or_too_long_are_refused(void **state)
+static void too_many_or_too_large_jobs_are_rejected(void **state)
 {
     Alluxd__Jobs__Plan plan = ALLUXD__JOBS__PLAN__INIT;
     Alluxd__Jobs__Load load = ALLUXD__JOBS__LOAD__INIT;
@@ -328,7 +328,7 @@ static void jobs_that_are_too_many_or_too_long_are_refused(void **state)
     assert_int_equal(jobs_submit(jobs, &plan, &submitted, &err), ALX_RESOURCE_EXHAUSTED);
 }
 
-static void jobs_that_cannot_be_are_refused(void **state)
+static void invalid_jobs_are_rejected(void **state)
 {
     Alluxd__Jobs__Plan plan = ALLUXD__JOBS__PLAN__INIT;
     Alluxd__Jobs__Load load = ALLUXD__JOBS__LOAD__INIT;
@@ -355,7 +355,7 @@ static void jobs_that_cannot_be_are_refused(void **state)
     assert_non_null(strstr(err.message, "above it"));
 }
 
-static void a_worker_has_time_for_any_file(void **state)
+static void the_request_timeout_scales_with_the_file_size(void **state)
 {
     (void)state;
     assert_int_equal(job_request_timeout_ms(0, 0), 60000);
@@ -370,16 +370,16 @@ static void a_worker_has_time_for_any_file(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_path_has_one_load_which_takes_over_new_options),
-        TEST(of_several_jobs_at_a_path_the_users_own_is_meant),
-        TEST(a_cancelled_job_is_stopped_for_good),
-        TEST(the_next_leader_has_the_job),
-        TEST(what_ended_long_ago_is_forgotten),
-        TEST(whoever_wants_something_else_has_a_job_of_his_own),
-        TEST(what_ran_for_long_is_kept_as_long),
-        TEST(jobs_that_are_too_many_or_too_long_are_refused),
-        TEST(jobs_that_cannot_be_are_refused),
-        cmocka_unit_test(a_worker_has_time_for_any_file),
+        TEST(resubmitting_a_load_updates_its_options),
+        TEST(the_users_own_job_is_chosen_among_several),
+        TEST(a_cancelled_job_stays_stopped),
+        TEST(a_job_survives_failover),
+        TEST(finished_jobs_expire),
+        TEST(a_different_user_or_placement_gets_a_new_job),
+        TEST(long_running_jobs_are_retained_longer),
+        TEST(too_many_or_too_large_jobs_are_rejected),
+        TEST(invalid_jobs_are_rejected),
+        cmocka_unit_test(the_request_timeout_scales_with_the_file_size),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

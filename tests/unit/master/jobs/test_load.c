@@ -1,4 +1,4 @@
-/* Loads over a real namespace and the real list of workers. What workers answer is the test's, and so is the time. */
+/* Load jobs on a real namespace and block master, with fake workers and a simulated clock. */
 #include "unit/master/namespace_fixture.h"
 
 #include "common/base/ids.h"
@@ -20,17 +20,17 @@ struct world {
     struct conf *conf;
     struct job job;
     struct load *load;
-    struct map asked; /* file id -> how often */
+    struct map asked; /* file id -> number of requests */
     unsigned batches, pieces, cancelled;
-    const char *down;     /* this host answers nobody */
-    const char *missing;  /* a file of this name is not in the store */
-    const char *changed;  /* the namespace does not know what the store has by this name now */
-    const char *evicted;  /* room is short, and a file of this name does not stay */
-    const char *unlisted; /* a directory that the store does not list, and why */
+    const char *down;     /* this host refuses all requests */
+    const char *missing;  /* files of this name are missing in the UFS */
+    const char *changed;  /* files of this name changed in the UFS since the last sync */
+    const char *evicted;  /* files of this name are evicted for lack of space */
+    const char *unlisted; /* listing this directory fails with unlisted_code */
     enum alx_code unlisted_code;
-    int64_t beating_id;       /* of a worker that sends heartbeats; 0: none does */
-    uint64_t directory_bytes; /* what they say */
-    bool holds_back;          /* batches are answered when they are cancelled */
+    int64_t heartbeat_worker_id; /* the worker that sends heartbeats; 0: none */
+    uint64_t directory_bytes;    /* reported in those heartbeats */
+    bool withhold_replies;       /* batches get no reply until they are cancelled */
     struct load_batch *held[64];
     unsigned held_count;
 };
@@ -67,7 +67,7 @@ static int64_t add_worker(struct world *world, const char *host, int64_t capacit
     return id;
 }
 
-static void beat(struct world *world)
+static void heartbeat(struct world *world)
 {
     Alluxio__Grpc__Block__BlockHeartbeatPRequest request =
         ALLUXIO__GRPC__BLOCK__BLOCK_HEARTBEAT_PREQUEST__INIT;
@@ -75,7 +75,7 @@ static void beat(struct world *world)
     Alluxio__Grpc__Command *command;
 
     request.has_workerid = true;
-    request.workerid = world->beating_id;
+    request.workerid = world->heartbeat_worker_id;
     request.directorybytes = world->directory_bytes;
     assert_int_equal(block_master_heartbeat(world->master.blocks, &request, arena, &command, NULL),
                      ALX_OK);
@@ -96,7 +96,7 @@ static void note_cached(struct world *world, int64_t worker_id, const struct loa
     }
 }
 
-/* --- What a load asks for --- */
+/* --- Load callbacks --- */
 
 static enum alx_code list(void *context, const char *path, bool force_sync, struct alx_error *err)
 {
@@ -108,7 +108,7 @@ static enum alx_code list(void *context, const char *path, bool force_sync, stru
                : ALX_OK;
 }
 
-static void answer(struct world *world, struct load_batch *batch)
+static void reply_to_batch(struct world *world, struct load_batch *batch)
 {
     struct alx_error err;
 
@@ -142,10 +142,10 @@ static void ask(void *context, struct load_batch *batch)
     struct world *world = context;
 
     world->batches++;
-    if (world->holds_back) {
+    if (world->withhold_replies) {
         world->held[world->held_count++] = batch;
     } else {
-        answer(world, batch);
+        reply_to_batch(world, batch);
     }
 }
 
@@ -164,7 +164,7 @@ static void cancel(void *context, struct load_batch *batch)
     }
 }
 
-/* --- A world --- */
+/* --- Fixture --- */
 
 static int set_up(void **state)
 {
@@ -221,7 +221,7 @@ static uint64_t add_file(struct world *world, uint64_t parent_id, const char *na
     return id;
 }
 
-/* @directories with @files in each. */
+/* Create @directories directories under /t, with @files files in each. */
 static void add_tree(struct world *world, unsigned directories, unsigned files)
 {
     uint64_t top = make_directory(world->master.ns, INODE_ROOT_ID, "t");
@@ -238,8 +238,8 @@ static void add_tree(struct world *world, unsigned directories, unsigned files)
     }
 }
 
-/* As the journal gives it to whoever leads. */
-static Alluxd__Jobs__Job *through_the_journal(const Alluxd__Jobs__Job *job)
+/* Pack and unpack @job, as the next leader would read it from the journal. */
+static Alluxd__Jobs__Job *repack_job(const Alluxd__Jobs__Job *job)
 {
     size_t bytes = alluxd__jobs__job__get_packed_size(job);
     uint8_t *packed = malloc(bytes + 1);
@@ -254,14 +254,14 @@ static Alluxd__Jobs__Job *through_the_journal(const Alluxd__Jobs__Job *job)
 
 static void begin_load(struct world *world, Alluxd__Jobs__Job *message)
 {
-    const struct load_callbacks means = {
+    const struct load_callbacks callbacks = {
         .list = list, .ask = ask, .cancel = cancel, .context = world};
 
     world->job = (struct job){
         .master = &world->master, .message = message, .ran_ms = message->progress->run_ms};
     pthread_mutex_init(&world->job.lock, NULL);
     pthread_cond_init(&world->job.changed, NULL);
-    world->load = load_new(&world->job, &means);
+    world->load = load_new(&world->job, &callbacks);
     assert_non_null(world->load);
 }
 
@@ -282,7 +282,7 @@ static void plan_load_for(struct world *world, const char *user, const char *pat
     plan.load = &load;
     job.plan = &plan;
     job.progress = &progress;
-    begin_load(world, through_the_journal(&job));
+    begin_load(world, repack_job(&job));
 }
 
 static void plan_load(struct world *world, const char *path, const Alluxd__Jobs__Load *options)
@@ -297,8 +297,8 @@ static bool step(struct world *world)
     if (wait_ms != LOAD_ENDED && !world->job.has_work) {
         sim_clock_advance_ms(&world->clock, wait_ms);
     }
-    if (world->beating_id != 0) {
-        beat(world);
+    if (world->heartbeat_worker_id != 0) {
+        heartbeat(world);
     }
     world->job.has_work = false;
     return wait_ms != LOAD_ENDED;
@@ -334,10 +334,10 @@ static void every_file_is_loaded_once(void **state)
     assert_int_equal(progress->bytes_total, progress->bytes);
     assert_int_equal(world->pieces, 1050);
     assert_int_equal(world->asked.count, 1050);
-    assert_in_range(world->batches, 1, 20); /* many in one request */
+    assert_in_range(world->batches, 1, 20); /* requests are batched */
 }
 
-static void what_is_cached_is_left_alone(void **state)
+static void cached_files_are_skipped(void **state)
 {
     struct world *world = *state;
 
@@ -355,7 +355,7 @@ static void what_is_cached_is_left_alone(void **state)
     assert_int_equal(world->pieces, 0);
 }
 
-static void the_next_master_goes_on_where_it_was(void **state)
+static void a_load_resumes_after_failover(void **state)
 {
     struct world *world = *state;
     Alluxd__Jobs__Job *saved;
@@ -363,14 +363,14 @@ static void the_next_master_goes_on_where_it_was(void **state)
     add_tree(world, 20, 100);
     add_worker(world, "a", MIB * 100);
     plan_load(world, "/t", NULL);
-    world->job.message->progress->files_total = 100; /* another leader died while it counted */
+    world->job.message->progress->files_total = 100; /* a previous leader died while counting */
     while (world->job.message->progress->files < 500) {
         assert_true(step(world));
     }
-    saved = through_the_journal(world->job.message);
+    saved = repack_job(world->job.message);
     assert_in_range(saved->progress->files, 500, 1999);
     assert_state(saved->progress, RUNNING);
-    world->job.stopping = true; /* another one leads */
+    world->job.stopping = true; /* leadership is lost */
     while (step(world)) {
     }
     end_load(world);
@@ -382,7 +382,7 @@ static void the_next_master_goes_on_where_it_was(void **state)
     assert_int_equal(world->pieces, 2000);
 }
 
-static void what_one_worker_does_not_do_another_does(void **state)
+static void failed_batches_go_to_another_worker(void **state)
 {
     struct world *world = *state;
 
@@ -394,10 +394,10 @@ static void what_one_worker_does_not_do_another_does(void **state)
     const Alluxd__Jobs__Progress *progress = run_to_the_end(world);
     assert_state(progress, SUCCEEDED);
     assert_int_equal(progress->files, 2000);
-    assert_in_range(world->batches, 11, 14); /* it is not asked each time */
+    assert_in_range(world->batches, 11, 14); /* the failed worker is not tried for every batch */
 }
 
-static void a_load_waits_for_workers_that_are_away(void **state)
+static void a_load_waits_for_unavailable_workers(void **state)
 {
     struct world *world = *state;
 
@@ -425,7 +425,7 @@ static void a_load_waits_for_workers_that_are_away(void **state)
     assert_string_equal(progress->reason, "connection refused");
 }
 
-static void what_a_worker_has_lost_meanwhile_is_loaded_again(void **state)
+static void files_lost_in_a_worker_restart_are_reloaded(void **state)
 {
     struct world *world = *state;
 
@@ -440,14 +440,14 @@ static void what_a_worker_has_lost_meanwhile_is_loaded_again(void **state)
         assert_true(step(world));
     }
     world->down = NULL;
-    add_worker(world, "a", MIB * 100); /* it comes back with nothing */
+    add_worker(world, "a", MIB * 100); /* it restarts with an empty cache */
     const Alluxd__Jobs__Progress *progress = run_to_the_end(world);
     assert_state(progress, SUCCEEDED);
     assert_int_equal(progress->files, 1000);
-    assert_in_range(world->pieces, 1001, 1999); /* those of the beginning, once more */
+    assert_in_range(world->pieces, 1001, 1999); /* the early files are loaded twice */
 }
 
-static void files_that_changed_in_the_store_are_looked_at_anew(void **state)
+static void files_changed_in_the_ufs_are_synced_and_retried(void **state)
 {
     struct world *world = *state;
 
@@ -461,7 +461,7 @@ static void files_that_changed_in_the_store_are_looked_at_anew(void **state)
     assert_int_equal(world->pieces, 202);
 }
 
-/* How many of the files that were asked for this host has. */
+/* Return how many of the requested files are cached on @host. */
 static unsigned count_at(struct world *world, const char *host)
 {
     struct arena *arena = arena_new(MIB);
@@ -483,7 +483,7 @@ static unsigned count_at(struct world *world, const char *host)
     return found;
 }
 
-static void what_a_dead_worker_had_is_loaded_elsewhere(void **state)
+static void files_of_a_dead_worker_are_loaded_elsewhere(void **state)
 {
     struct world *world = *state;
 
@@ -495,7 +495,7 @@ static void what_a_dead_worker_had_is_loaded_elsewhere(void **state)
         assert_true(step(world));
     }
     assert_in_range(count_at(world, "a"), 1, 2000);
-    world->down = "a"; /* for good: the master notices that minutes later */
+    world->down = "a"; /* permanently; the master notices only minutes later */
     const Alluxd__Jobs__Progress *progress = run_to_the_end(world);
     assert_state(progress, SUCCEEDED);
     assert_int_equal(progress->files, 2000);
@@ -513,7 +513,7 @@ static void a_load_whose_workers_are_always_lost_does_not_succeed(void **state)
     while (step(world)) {
         if (pieces != world->pieces) {
             pieces = world->pieces;
-            add_worker(world, "a", MIB); /* it comes back with nothing */
+            add_worker(world, "a", MIB); /* it restarts with an empty cache */
         }
     }
     assert_in_range(pieces, 2, 20);
@@ -521,7 +521,7 @@ static void a_load_whose_workers_are_always_lost_does_not_succeed(void **state)
     assert_non_null(strstr(world->job.message->progress->reason, "lost repeatedly"));
 }
 
-static void what_a_silent_worker_has_does_not_count(void **state)
+static void replicas_on_a_silent_worker_do_not_count(void **state)
 {
     struct world *world = *state;
 
@@ -537,7 +537,7 @@ static void what_a_silent_worker_has_does_not_count(void **state)
     assert_int_equal(count_at(world, "b"), 200);
 }
 
-static void what_is_lost_while_no_master_leads_is_loaded_again(void **state)
+static void files_lost_during_failover_are_reloaded(void **state)
 {
     struct world *world = *state;
     Alluxd__Jobs__Job *saved;
@@ -548,12 +548,12 @@ static void what_is_lost_while_no_master_leads_is_loaded_again(void **state)
     while (world->job.message->progress->files < 500) {
         assert_true(step(world));
     }
-    saved = through_the_journal(world->job.message);
+    saved = repack_job(world->job.message);
     world->job.stopping = true;
     while (step(world)) {
     }
     end_load(world);
-    add_worker(world, "a", MIB * 100); /* it has nothing any more */
+    add_worker(world, "a", MIB * 100); /* it restarts with an empty cache */
     begin_load(world, saved);
     const Alluxd__Jobs__Progress *progress = run_to_the_end(world);
     assert_state(progress, SUCCEEDED);
@@ -572,7 +572,7 @@ static void a_load_without_workers_ends_with_the_reason(void **state)
     assert_non_null(strstr(progress->reason, "no eligible worker"));
 }
 
-static void the_time_for_workers_to_come_begins_after_safe_mode(void **state)
+static void the_wait_for_workers_starts_after_safe_mode(void **state)
 {
     struct world *world = *state;
     struct block_master_options options = {.clock = &world->clock.clock,
@@ -592,7 +592,7 @@ static void the_time_for_workers_to_come_begins_after_safe_mode(void **state)
     assert_state(run_to_the_end(world), SUCCEEDED);
 }
 
-static void files_that_fail_are_named_and_the_others_loaded(void **state)
+static void failed_files_are_reported_and_the_rest_loaded(void **state)
 {
     struct world *world = *state;
 
@@ -610,7 +610,7 @@ static void files_that_fail_are_named_and_the_others_loaded(void **state)
     assert_string_equal(progress->failures[0]->reason, "it is gone");
 }
 
-static void a_directory_that_cannot_be_listed_ends_no_load(void **state)
+static void an_unlistable_directory_does_not_abort_the_load(void **state)
 {
     struct world *world = *state;
 
@@ -620,12 +620,12 @@ static void a_directory_that_cannot_be_listed_ends_no_load(void **state)
     world->unlisted_code = ALX_PERMISSION_DENIED;
     plan_load(world, "/t", NULL);
     const Alluxd__Jobs__Progress *progress = run_to_the_end(world);
-    assert_int_equal(progress->files, 300); /* as far as they are known */
+    assert_int_equal(progress->files, 300); /* the files already known are loaded */
     assert_int_equal(progress->files_failed, 1);
     assert_string_equal(progress->failures[0]->reason, "/t/d01 cannot be listed");
 }
 
-static void a_directory_that_has_gone_meanwhile_is_no_failure(void **state)
+static void a_vanished_directory_is_not_a_failure(void **state)
 {
     struct world *world = *state;
 
@@ -637,7 +637,7 @@ static void a_directory_that_has_gone_meanwhile_is_no_failure(void **state)
     assert_state(run_to_the_end(world), SUCCEEDED);
 }
 
-static void whatever_the_user_may_not_read_is_not_loaded(void **state)
+static void files_the_user_may_not_read_are_not_loaded(void **state)
 {
     struct world *world = *state;
     struct namespace *ns = world->master.ns;
@@ -647,7 +647,7 @@ static void whatever_the_user_may_not_read_is_not_loaded(void **state)
     add_tree(world, 3, 100);
     add_worker(world, "a", MIB * 100);
     set.has_mode = true;
-    set.mode = 0711; /* alice's */
+    set.mode = 0711; /* owned by alice */
     assert_int_equal(try_set(ns, id_of_path(ns, "/t/d01"), &set), ALX_OK);
     set.mode = 0600;
     assert_int_equal(try_set(ns, id_of_path(ns, "/t/d02/f007"), &set), ALX_OK);
@@ -659,7 +659,7 @@ static void whatever_the_user_may_not_read_is_not_loaded(void **state)
     assert_int_equal(progress->files_total, 199);
     assert_int_equal(world->pieces, 199);
     assert_int_equal(progress->n_failures, 2);
-    assert_string_equal(progress->failures[0]->path, "/t/d02/f007"); /* the last one of a batch */
+    assert_string_equal(progress->failures[0]->path, "/t/d02/f007"); /* The last file of a batch. */
     assert_string_equal(progress->failures[1]->path, "/t/d01");
     assert_non_null(strstr(progress->failures[1]->reason, "Permission denied: user=bob"));
 }
@@ -673,7 +673,7 @@ static void loads_share_the_workers(void **state)
 
     add_tree(world, 20, 100);
     add_worker(world, "a", MIB * 100);
-    world->holds_back = true;
+    world->withhold_replies = true;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         world->held_count = 0;
         plan_load(world, "/t", NULL);
@@ -688,13 +688,13 @@ static void loads_share_the_workers(void **state)
     }
 }
 
-static void a_cancelled_load_gives_up_what_it_asked_for(void **state)
+static void a_cancelled_load_cancels_its_requests(void **state)
 {
     struct world *world = *state;
 
     add_tree(world, 20, 100);
     add_worker(world, "a", MIB * 100);
-    world->holds_back = true;
+    world->withhold_replies = true;
     plan_load(world, "/t", NULL);
     while (world->held_count == 0) {
         assert_true(step(world));
@@ -702,10 +702,10 @@ static void a_cancelled_load_gives_up_what_it_asked_for(void **state)
     world->job.stopping = true;
     const Alluxd__Jobs__Progress *progress = run_to_the_end(world);
     assert_int_equal(world->cancelled, world->held_count);
-    assert_state(progress, RUNNING); /* whoever stopped it says how it ends */
+    assert_state(progress, RUNNING); /* the caller that stops the job sets its final state */
 }
 
-static void the_bandwidth_is_kept(void **state)
+static void the_bandwidth_limit_is_respected(void **state)
 {
     struct world *world = *state;
     Alluxd__Jobs__Load options = ALLUXD__JOBS__LOAD__INIT;
@@ -721,11 +721,11 @@ static void the_bandwidth_is_kept(void **state)
     plan_load(world, "/", &options);
     uint64_t begin_ms = clock_mono_ms(world->master.clock);
     assert_state(run_to_the_end(world), SUCCEEDED);
-    /* 80 MiB, of which the first piece leaves at once */
+    /* 80 MiB at 4 MiB/s, but the first piece is sent immediately. */
     assert_in_range(clock_mono_ms(world->master.clock) - begin_ms, 18000, 22000);
 }
 
-static void a_new_bandwidth_holds_at_once(void **state)
+static void a_new_bandwidth_limit_applies_immediately(void **state)
 {
     struct world *world = *state;
     Alluxd__Jobs__Load options = ALLUXD__JOBS__LOAD__INIT;
@@ -733,7 +733,7 @@ static void a_new_bandwidth_holds_at_once(void **state)
     (void)add_file(world, INODE_ROOT_ID, "a", 10 * MIB);
     (void)add_file(world, INODE_ROOT_ID, "b", 10 * MIB);
     add_worker(world, "a", MIB * 100);
-    options.bandwidth = 1; /* a typing error */
+    options.bandwidth = 1; /* a typo */
     plan_load(world, "/", &options);
     while (world->pieces == 0) {
         assert_true(step(world));
@@ -744,7 +744,7 @@ static void a_new_bandwidth_holds_at_once(void **state)
     assert_in_range(clock_mono_ms(world->master.clock) - begin_ms, 0, 10000);
 }
 
-static void a_load_that_does_not_fit_says_so_before_it_begins(void **state)
+static void a_load_that_does_not_fit_fails_early(void **state)
 {
     struct world *world = *state;
 
@@ -759,7 +759,7 @@ static void a_load_that_does_not_fit_says_so_before_it_begins(void **state)
     assert_int_equal(world->batches, 0);
 }
 
-/* All of the file is on the worker, which is full then. */
+/* Commit all blocks of the file to the worker, and report the worker as full. */
 static void fill_with(struct world *world, int64_t worker_id, uint64_t file_id)
 {
     for (uint32_t i = 0; i < view_of(world->master.ns, file_id).block_count; i++) {
@@ -792,7 +792,7 @@ static void assert_loaded(struct world *world, const char *path, const Alluxd__J
     end_load(world);
 }
 
-static void what_may_not_be_evicted_is_no_room(void **state)
+static void unevictable_data_reduces_the_available_space(void **state)
 {
     struct world *world = *state;
     struct namespace *ns = world->master.ns;
@@ -813,10 +813,10 @@ static void what_may_not_be_evicted_is_no_room(void **state)
         "31 MB are to be cached, and the eligible workers have space for 30 MB: "
         "of their 100 MB, pinned files take 50 MB, and those that are not persisted 20 MB");
     (void)add_file(world, top, "rest", 30 * MIB);
-    assert_loaded(world, "/t", NULL); /* its own pinned file counts once */
+    assert_loaded(world, "/t", NULL); /* its own pinned file is counted only once */
 }
 
-static void a_file_with_holes_does_not_take_its_length(void **state)
+static void a_sparse_file_does_not_count_with_its_full_length(void **state)
 {
     struct world *world = *state;
     uint64_t sparse = make_file(world->master.ns, INODE_ROOT_ID, "sparse");
@@ -832,7 +832,7 @@ static void a_file_with_holes_does_not_take_its_length(void **state)
     assert_refused(world, "/", NULL, "101 MB are to be cached");
 }
 
-static void a_small_load_does_not_go_through_many_kept_files(void **state)
+static void a_small_load_does_not_scan_many_unevictable_files(void **state)
 {
     struct world *world = *state;
     int64_t worker = add_worker(world, "a", 100 * MIB);
@@ -848,18 +848,18 @@ static void a_small_load_does_not_go_through_many_kept_files(void **state)
     (void)add_file(world, INODE_ROOT_ID, "large", 90 * MIB);
     assert_refused(world, "/large", NULL, "not persisted 96 MB");
     (void)add_file(world, INODE_ROOT_ID, "small", 10 * MIB);
-    assert_loaded(world, "/small", NULL); /* the worker has the last word */
+    assert_loaded(world, "/small", NULL); /* the final check is left to the worker */
 }
 
-static void a_load_waits_for_the_room_of_what_is_being_persisted(void **state)
+static void a_load_waits_for_space_held_by_files_being_persisted(void **state)
 {
     struct world *world = *state;
     uint64_t saving = make_file(world->master.ns, INODE_ROOT_ID, "saving");
 
-    world->beating_id = add_worker(world, "a", 100 * MIB);
+    world->heartbeat_worker_id = add_worker(world, "a", 100 * MIB);
     assert_int_equal(try_complete(world->master.ns, saving, 60 * MIB, INODE_TO_BE_PERSISTED),
                      ALX_OK);
-    fill_with(world, world->beating_id, saving);
+    fill_with(world, world->heartbeat_worker_id, saving);
     (void)add_file(world, INODE_ROOT_ID, "f", 60 * MIB);
     assert_refused(world, "/f", NULL, "not persisted 60 MB");
     plan_load(world, "/f", NULL);
@@ -876,15 +876,15 @@ static void a_file_has_to_fit_into_one_directory_of_each_worker(void **state)
 
     (void)add_file(world, INODE_ROOT_ID, "big", 200 * MIB);
     world->directory_bytes = 130 * MIB;
-    world->beating_id = add_worker(world, "a", 1000 * MIB);
-    beat(world);
+    world->heartbeat_worker_id = add_worker(world, "a", 1000 * MIB);
+    heartbeat(world);
     assert_refused(world, "/", NULL, "200 MB are to be cached of /big");
-    world->beating_id = add_worker(world, "b", 1000 * MIB);
-    beat(world);
-    assert_loaded(world, "/", NULL); /* each has some of its blocks */
+    world->heartbeat_worker_id = add_worker(world, "b", 1000 * MIB);
+    heartbeat(world);
+    assert_loaded(world, "/", NULL); /* each worker gets some of the blocks */
 }
 
-static void a_worker_that_comes_while_it_counts_is_room(void **state)
+static void a_worker_that_joins_during_counting_adds_capacity(void **state)
 {
     struct world *world = *state;
 
@@ -898,7 +898,7 @@ static void a_worker_that_comes_while_it_counts_is_room(void **state)
     assert_int_equal(progress->bytes_total, 150 * MIB);
 }
 
-static void each_copy_needs_room_on_another_worker(void **state)
+static void each_replica_needs_space_on_a_different_worker(void **state)
 {
     struct world *world = *state;
     Alluxd__Jobs__Load options = ALLUXD__JOBS__LOAD__INIT;
@@ -911,7 +911,7 @@ static void each_copy_needs_room_on_another_worker(void **state)
     options.replication = 2;
     assert_refused(world, "/", &options, "240 MB are to be cached (2 copies of 120 MB");
 
-    /* What lies elsewhere needs no room on the one that may have it. */
+    /* A file cached elsewhere needs no space on the eligible worker. */
     fill_with(world, large, first);
     options.replication = 1;
     options.hosts = hosts;
@@ -919,7 +919,7 @@ static void each_copy_needs_room_on_another_worker(void **state)
     assert_loaded(world, "/", &options);
 }
 
-static void what_does_not_stay_in_the_cache_has_failed(void **state)
+static void repeatedly_evicted_files_count_as_failed(void **state)
 {
     struct world *world = *state;
     Alluxd__Jobs__Load options = ALLUXD__JOBS__LOAD__INIT;
@@ -927,7 +927,7 @@ static void what_does_not_stay_in_the_cache_has_failed(void **state)
 
     add_tree(world, 2, 10);
     for (int verify = 0; verify < 2; verify++) {
-        world->beating_id = add_worker(world, "a", MIB);
+        world->heartbeat_worker_id = add_worker(world, "a", MIB);
         world->evicted = "f007";
         world->pieces = 0;
         options.verify = verify;
@@ -946,7 +946,7 @@ static void what_does_not_stay_in_the_cache_has_failed(void **state)
     assert_state(run_to_the_end(world), SUCCEEDED);
 }
 
-static void small_caches_get_their_shares(void **state)
+static void files_are_spread_over_small_caches(void **state)
 {
     struct world *world = *state;
 
@@ -959,7 +959,7 @@ static void small_caches_get_their_shares(void **state)
     assert_int_equal(count_at(world, "a"), 1);
 }
 
-static void a_large_file_comes_in_pieces_and_counts_once(void **state)
+static void a_large_file_is_loaded_in_pieces_and_counted_once(void **state)
 {
     struct world *world = *state;
 
@@ -975,7 +975,7 @@ static void a_large_file_comes_in_pieces_and_counts_once(void **state)
     assert_int_equal(world->pieces, 2 + 4);
 }
 
-static void a_failure_before_a_large_file_is_not_its_own(void **state)
+static void a_failure_is_not_attributed_to_the_next_large_file(void **state)
 {
     struct world *world = *state;
     uint64_t lost = make_file(world->master.ns, INODE_ROOT_ID, "a");
@@ -990,7 +990,7 @@ static void a_failure_before_a_large_file_is_not_its_own(void **state)
     assert_int_equal(progress->files_failed, 1);
 }
 
-static void files_that_nobody_loads_are_passed_in_portions(void **state)
+static void incomplete_files_are_skipped_in_batches(void **state)
 {
     struct world *world = *state;
     Alluxd__Jobs__Load options = ALLUXD__JOBS__LOAD__INIT;
@@ -998,7 +998,8 @@ static void files_that_nobody_loads_are_passed_in_portions(void **state)
 
     for (unsigned i = 0; i < 5000; i++) {
         (void)snprintf(name, sizeof(name), "f%04u", i);
-        (void)make_file(world->master.ns, INODE_ROOT_ID, name); /* somebody writes it */
+        /* incomplete: still being written */
+        (void)make_file(world->master.ns, INODE_ROOT_ID, name);
     }
     add_worker(world, "a", MIB);
     options.partial_listing = true;
@@ -1010,7 +1011,7 @@ static void files_that_nobody_loads_are_passed_in_portions(void **state)
     assert_state(run_to_the_end(world), SUCCEEDED);
 }
 
-static const struct metastore_ops *sound;
+static const struct metastore_ops *real_ops;
 static unsigned reads_until_error;
 
 static size_t fail_once(const struct metastore *store, uint64_t parent_id, const char *start_after,
@@ -1020,16 +1021,16 @@ static size_t fail_once(const struct metastore *store, uint64_t parent_id, const
         metastore_flag_read_error();
         return 0;
     }
-    return sound->children(store, parent_id, start_after, out, max);
+    return real_ops->children(store, parent_id, start_after, out, max);
 }
 
-static void what_cannot_be_read_now_is_loaded_later(void **state)
+static void a_metastore_read_error_is_retried(void **state)
 {
     struct world *world = *state;
     struct metastore *store = world->master.ns->store;
     struct metastore_ops faulty = *store->ops;
 
-    sound = store->ops;
+    real_ops = store->ops;
     faulty.children = fail_once;
     store->ops = &faulty;
     add_tree(world, 5, 100);
@@ -1046,7 +1047,7 @@ static void what_cannot_be_read_now_is_loaded_later(void **state)
         end_load(world);
         reads_until_error = at;
     }
-    store->ops = sound;
+    store->ops = real_ops;
 }
 
 static void one_file_is_loaded_by_its_own_path(void **state)
@@ -1063,7 +1064,7 @@ static void one_file_is_loaded_by_its_own_path(void **state)
     assert_int_equal(progress->bytes, 100 * MIB);
 }
 
-static void copies_go_to_different_workers(void **state)
+static void replicas_go_to_different_workers(void **state)
 {
     struct world *world = *state;
     Alluxd__Jobs__Load options = ALLUXD__JOBS__LOAD__INIT;
@@ -1075,7 +1076,7 @@ static void copies_go_to_different_workers(void **state)
     plan_load(world, "/", NULL);
     (void)run_to_the_end(world);
     end_load(world);
-    options.replication = 3; /* one is there */
+    options.replication = 3; /* one replica exists */
     plan_load(world, "/", &options);
     const Alluxd__Jobs__Progress *progress = run_to_the_end(world);
     assert_state(progress, SUCCEEDED);
@@ -1090,7 +1091,7 @@ static void copies_go_to_different_workers(void **state)
     assert_state(run_to_the_end(world), FAILED);
 }
 
-static void copies_wait_for_workers_that_are_to_come(void **state)
+static void replicas_wait_for_more_workers_to_register(void **state)
 {
     struct world *world = *state;
     Alluxd__Jobs__Load options = ALLUXD__JOBS__LOAD__INIT;
@@ -1101,7 +1102,7 @@ static void copies_wait_for_workers_that_are_to_come(void **state)
     options.replication = 2;
     options.partial_listing = true;
     plan_load(world, "/t", &options);
-    saved = through_the_journal(world->job.message);
+    saved = repack_job(world->job.message);
     while (world->pieces == 0) {
         assert_true(step(world));
     }
@@ -1115,7 +1116,7 @@ static void copies_wait_for_workers_that_are_to_come(void **state)
     assert_int_equal(count_at(world, "b"), 500);
     end_load(world);
 
-    saved->plan->load->replication = 3; /* and nobody comes */
+    saved->plan->load->replication = 3; /* no third worker registers */
     begin_load(world, saved);
     progress = run_to_the_end(world);
     assert_state(progress, FAILED);
@@ -1123,7 +1124,7 @@ static void copies_wait_for_workers_that_are_to_come(void **state)
     assert_non_null(strstr(progress->failures[0]->reason, "fewer eligible workers"));
 }
 
-static void only_the_wanted_hosts_get_it(void **state)
+static void only_the_requested_hosts_are_used(void **state)
 {
     struct world *world = *state;
     Alluxd__Jobs__Load options = ALLUXD__JOBS__LOAD__INIT;
@@ -1132,7 +1133,7 @@ static void only_the_wanted_hosts_get_it(void **state)
     add_tree(world, 2, 300);
     add_worker(world, "a", MIB * 100);
     add_worker(world, "b", MIB * 100);
-    world->down = "a"; /* asking it would take time */
+    world->down = "a"; /* a request to it would advance the clock */
     options.n_hosts = 1;
     options.hosts = hosts;
     plan_load(world, "/t", &options);
@@ -1141,7 +1142,7 @@ static void only_the_wanted_hosts_get_it(void **state)
     assert_int_equal(clock_mono_ms(world->master.clock), begin_ms);
 }
 
-static void a_load_that_goes_on_waits_longer_for_its_workers(void **state)
+static void a_resumed_load_waits_longer_for_its_workers(void **state)
 {
     struct world *world = *state;
     Alluxd__Jobs__Load options = ALLUXD__JOBS__LOAD__INIT;
@@ -1149,11 +1150,11 @@ static void a_load_that_goes_on_waits_longer_for_its_workers(void **state)
     Alluxd__Jobs__Job *saved;
 
     add_tree(world, 1, 10);
-    add_worker(world, "a", MIB); /* it has come to the next leader already */
+    add_worker(world, "a", MIB); /* already registered with the new leader */
     options.n_hosts = 1;
     options.hosts = hosts;
     plan_load(world, "/t", &options);
-    saved = through_the_journal(world->job.message);
+    saved = repack_job(world->job.message);
     saved->progress->run_ms = 1000;
     end_load(world);
     begin_load(world, saved);
@@ -1165,7 +1166,7 @@ static void a_load_that_goes_on_waits_longer_for_its_workers(void **state)
     assert_state(run_to_the_end(world), SUCCEEDED);
 }
 
-static void verifying_loads_what_was_lost_meanwhile(void **state)
+static void verification_reloads_missing_files(void **state)
 {
     struct world *world = *state;
     Alluxd__Jobs__Load options = ALLUXD__JOBS__LOAD__INIT;
@@ -1179,16 +1180,16 @@ static void verifying_loads_what_was_lost_meanwhile(void **state)
     while (world->job.message->progress->state != ALLUXD__JOBS__STATE__VERIFYING) {
         assert_true(step(world));
     }
-    world->missing = NULL; /* it has come back */
-    saved = through_the_journal(world->job.message);
+    world->missing = NULL; /* the file is back in the UFS */
+    saved = repack_job(world->job.message);
     const Alluxd__Jobs__Progress *progress = run_to_the_end(world);
     assert_state(progress, SUCCEEDED);
     assert_int_equal(progress->files, 50);
     assert_int_equal(progress->files_failed, 0);
 
-    /* The next master verifies as well, from the beginning. */
+    /* The next leader also verifies, from the start. */
     end_load(world);
-    add_worker(world, "a", MIB * 100); /* with nothing */
+    add_worker(world, "a", MIB * 100); /* with an empty cache */
     begin_load(world, saved);
     progress = run_to_the_end(world);
     assert_state(progress, SUCCEEDED);
@@ -1203,46 +1204,46 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(every_file_is_loaded_once),
-        TEST(a_directory_that_cannot_be_listed_ends_no_load),
-        TEST(a_directory_that_has_gone_meanwhile_is_no_failure),
-        TEST(what_is_cached_is_left_alone),
-        TEST(the_next_master_goes_on_where_it_was),
-        TEST(what_one_worker_does_not_do_another_does),
-        TEST(a_load_waits_for_workers_that_are_away),
-        TEST(what_a_worker_has_lost_meanwhile_is_loaded_again),
-        TEST(files_that_changed_in_the_store_are_looked_at_anew),
-        TEST(what_a_dead_worker_had_is_loaded_elsewhere),
+        TEST(an_unlistable_directory_does_not_abort_the_load),
+        TEST(a_vanished_directory_is_not_a_failure),
+        TEST(cached_files_are_skipped),
+        TEST(a_load_resumes_after_failover),
+        TEST(failed_batches_go_to_another_worker),
+        TEST(a_load_waits_for_unavailable_workers),
+        TEST(files_lost_in_a_worker_restart_are_reloaded),
+        TEST(files_changed_in_the_ufs_are_synced_and_retried),
+        TEST(files_of_a_dead_worker_are_loaded_elsewhere),
         TEST(a_load_whose_workers_are_always_lost_does_not_succeed),
-        TEST(what_a_silent_worker_has_does_not_count),
-        TEST(what_is_lost_while_no_master_leads_is_loaded_again),
+        TEST(replicas_on_a_silent_worker_do_not_count),
+        TEST(files_lost_during_failover_are_reloaded),
         TEST(a_load_without_workers_ends_with_the_reason),
-        TEST(the_time_for_workers_to_come_begins_after_safe_mode),
-        TEST(files_that_fail_are_named_and_the_others_loaded),
-        TEST(whatever_the_user_may_not_read_is_not_loaded),
+        TEST(the_wait_for_workers_starts_after_safe_mode),
+        TEST(failed_files_are_reported_and_the_rest_loaded),
+        TEST(files_the_user_may_not_read_are_not_loaded),
         TEST(loads_share_the_workers),
-        TEST(a_cancelled_load_gives_up_what_it_asked_for),
-        TEST(the_bandwidth_is_kept),
-        TEST(a_new_bandwidth_holds_at_once),
-        TEST(a_load_that_does_not_fit_says_so_before_it_begins),
-        TEST(what_may_not_be_evicted_is_no_room),
-        TEST(a_file_with_holes_does_not_take_its_length),
-        TEST(a_small_load_does_not_go_through_many_kept_files),
-        TEST(a_load_waits_for_the_room_of_what_is_being_persisted),
+        TEST(a_cancelled_load_cancels_its_requests),
+        TEST(the_bandwidth_limit_is_respected),
+        TEST(a_new_bandwidth_limit_applies_immediately),
+        TEST(a_load_that_does_not_fit_fails_early),
+        TEST(unevictable_data_reduces_the_available_space),
+        TEST(a_sparse_file_does_not_count_with_its_full_length),
+        TEST(a_small_load_does_not_scan_many_unevictable_files),
+        TEST(a_load_waits_for_space_held_by_files_being_persisted),
         TEST(a_file_has_to_fit_into_one_directory_of_each_worker),
-        TEST(a_worker_that_comes_while_it_counts_is_room),
-        TEST(each_copy_needs_room_on_another_worker),
-        TEST(what_does_not_stay_in_the_cache_has_failed),
-        TEST(small_caches_get_their_shares),
-        TEST(a_large_file_comes_in_pieces_and_counts_once),
-        TEST(a_failure_before_a_large_file_is_not_its_own),
-        TEST(files_that_nobody_loads_are_passed_in_portions),
-        TEST(what_cannot_be_read_now_is_loaded_later),
+        TEST(a_worker_that_joins_during_counting_adds_capacity),
+        TEST(each_replica_needs_space_on_a_different_worker),
+        TEST(repeatedly_evicted_files_count_as_failed),
+        TEST(files_are_spread_over_small_caches),
+        TEST(a_large_file_is_loaded_in_pieces_and_counted_once),
+        TEST(a_failure_is_not_attributed_to_the_next_large_file),
+        TEST(incomplete_files_are_skipped_in_batches),
+        TEST(a_metastore_read_error_is_retried),
         TEST(one_file_is_loaded_by_its_own_path),
-        TEST(copies_go_to_different_workers),
-        TEST(copies_wait_for_workers_that_are_to_come),
-        TEST(only_the_wanted_hosts_get_it),
-        TEST(a_load_that_goes_on_waits_longer_for_its_workers),
-        TEST(verifying_loads_what_was_lost_meanwhile),
+        TEST(replicas_go_to_different_workers),
+        TEST(replicas_wait_for_more_workers_to_register),
+        TEST(only_the_requested_hosts_are_used),
+        TEST(a_resumed_load_waits_longer_for_its_workers),
+        TEST(verification_reloads_missing_files),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

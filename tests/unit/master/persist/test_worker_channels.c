@@ -58,7 +58,7 @@ static struct worker_channel *take(struct world *world, char *host)
     return channel;
 }
 
-static void who_asks_the_same_worker_shares_a_channel(void **state)
+static void callers_share_one_channel_per_worker(void **state)
 {
     struct world *world = *state;
     struct worker_channel *one = take(world, "one"), *two = take(world, "two");
@@ -71,7 +71,7 @@ static void who_asks_the_same_worker_shares_a_channel(void **state)
     worker_channels_release(world->channels, two);
 }
 
-static void a_channel_is_closed_when_nobody_has_used_it_for_long(void **state)
+static void an_idle_channel_is_closed(void **state)
 {
     struct world *world = *state;
     struct worker_channel *one = take(world, "one"), *two = take(world, "two");
@@ -80,15 +80,15 @@ static void a_channel_is_closed_when_nobody_has_used_it_for_long(void **state)
     sim_clock_advance_ms(&world->clock, WORKER_CHANNEL_IDLE_MS);
     assert_int_equal(worker_channels_reap(world->channels), 2);
     sim_clock_advance_ms(&world->clock, 1);
-    assert_int_equal(worker_channels_reap(world->channels), 1); /* one is still in use */
+    assert_int_equal(worker_channels_reap(world->channels), 1); /* "one" is still in use */
     worker_channels_release(world->channels, one);
     assert_int_equal(worker_channels_reap(world->channels), 1);
     sim_clock_advance_ms(&world->clock, WORKER_CHANNEL_IDLE_MS + 1);
     assert_int_equal(worker_channels_reap(world->channels), 0);
-    worker_channels_release(world->channels, take(world, "one")); /* a new one */
+    worker_channels_release(world->channels, take(world, "one")); /* opens a new channel */
 }
 
-static void an_address_that_is_none_is_refused(void **state)
+static void an_invalid_address_is_rejected(void **state)
 {
     struct world *world = *state;
     static char long_host[600];
@@ -107,9 +107,9 @@ int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
-        T(who_asks_the_same_worker_shares_a_channel),
-        T(a_channel_is_closed_when_nobody_has_used_it_for_long),
-        T(an_address_that_is_none_is_refused),
+        T(callers_share_one_channel_per_worker),
+        T(an_idle_channel_is_closed),
+        T(an_invalid_address_is_rejected),
     };
 #undef T
     return cmocka_run_group_tests(tests, NULL, NULL);

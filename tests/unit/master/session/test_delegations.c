@@ -1,4 +1,4 @@
-/* Who may add names to a directory, and from when on. */
+/* Directory delegations: which client may add names to a directory, and when. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@ struct fixture {
     struct delegations *delegations;
 };
 
-static void begin(struct fixture *fixture)
+static void init_fixture(struct fixture *fixture)
 {
     sim_clock_init(&fixture->sim, 0);
     sim_clock_advance_ms(&fixture->sim, 1000);
@@ -31,7 +31,7 @@ static uint32_t begin_change(struct fixture *fixture, uint64_t client)
     return delegations_begin_change(fixture->delegations, &change);
 }
 
-/* A name is added, or has to wait: for so long. */
+/* Try to add a name. Return 0 on success, or the time to wait in ms. */
 static uint32_t add_name(struct fixture *fixture, uint64_t client)
 {
     uint32_t ms = begin_change(fixture, client);
@@ -42,92 +42,94 @@ static uint32_t add_name(struct fixture *fixture, uint64_t client)
     return ms;
 }
 
-static enum delegation_result lend(struct fixture *fixture, uint64_t client, bool knows_names)
+static enum delegation_result delegate(struct fixture *fixture, uint64_t client, bool knows_names)
 {
     const struct delegation_names names = {.known = knows_names, .complete = true};
 
     return delegations_grant(fixture->delegations, DIRECTORY, client, &names);
 }
 
-static void only_the_client_that_has_a_directory_adds_to_it(void **state)
+static void only_the_holder_may_add_names(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED);
+    init_fixture(&fixture);
+    assert_int_equal(delegate(&fixture, ANN, false), DELEGATION_GRANTED);
     assert_int_equal(add_name(&fixture, ANN), 0);
-    assert_int_equal(lend(&fixture, BOB, false), DELEGATION_REFUSED);
+    assert_int_equal(delegate(&fixture, BOB, false), DELEGATION_REFUSED);
     sim_clock_advance_ms(&fixture.sim, DELEGATION_HELD_MS - 1);
     assert_int_equal(add_name(&fixture, BOB), 1);
-    assert_int_equal(add_name(&fixture, 0), 1); /* one who does not say who it is */
+    assert_int_equal(add_name(&fixture, 0), 1); /* an anonymous client */
     sim_clock_advance_ms(&fixture.sim, 1);
     assert_int_equal(add_name(&fixture, BOB), 0);
     delegations_free(fixture.delegations);
 }
 
-static void what_somebody_waited_for_is_not_lent_again_at_once(void **state)
+static void a_contended_directory_is_not_delegated_again_at_once(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED);
+    init_fixture(&fixture);
+    assert_int_equal(delegate(&fixture, ANN, false), DELEGATION_GRANTED);
     assert_int_equal(add_name(&fixture, BOB), DELEGATION_HELD_MS);
-    /* Not even kept: else the one who waits could wait for ever. */
-    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_REFUSED);
+    /* Renewal is refused too. Otherwise the waiting client could starve. */
+    assert_int_equal(delegate(&fixture, ANN, true), DELEGATION_REFUSED);
     sim_clock_advance_ms(&fixture.sim, DELEGATION_HELD_MS);
     assert_int_equal(add_name(&fixture, BOB), 0);
-    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_REFUSED);
+    assert_int_equal(delegate(&fixture, ANN, true), DELEGATION_REFUSED);
     sim_clock_advance_ms(&fixture.sim, 20000);
-    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_GRANTED);
+    assert_int_equal(delegate(&fixture, ANN, true), DELEGATION_GRANTED);
     delegations_free(fixture.delegations);
 }
 
-static void names_are_told_again_after_somebody_else_added_one(void **state)
+static void names_are_resent_after_another_client_added_one(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED);
-    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_RENEWED);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED); /* the answer was lost */
+    init_fixture(&fixture);
+    assert_int_equal(delegate(&fixture, ANN, false), DELEGATION_GRANTED);
+    assert_int_equal(delegate(&fixture, ANN, true), DELEGATION_RENEWED);
+    assert_int_equal(delegate(&fixture, ANN, false), DELEGATION_GRANTED); /* the reply was lost */
     sim_clock_advance_ms(&fixture.sim, 60000);
-    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_RENEWED); /* nobody was there */
+    /* no other client added a name */
+    assert_int_equal(delegate(&fixture, ANN, true), DELEGATION_RENEWED);
     sim_clock_advance_ms(&fixture.sim, 60000);
     assert_int_equal(add_name(&fixture, BOB), 0);
-    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_GRANTED);
+    assert_int_equal(delegate(&fixture, ANN, true), DELEGATION_GRANTED);
     delegations_free(fixture.delegations);
 }
 
-static void nothing_is_lent_while_a_name_is_being_added(void **state)
+static void no_delegation_while_a_name_is_being_added(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture);
+    init_fixture(&fixture);
     assert_int_equal(begin_change(&fixture, BOB), 0);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_REFUSED);
+    assert_int_equal(delegate(&fixture, ANN, false), DELEGATION_REFUSED);
     delegations_end_change(fixture.delegations, DIRECTORY);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED);
+    assert_int_equal(delegate(&fixture, ANN, false), DELEGATION_GRANTED);
     delegations_revoke(fixture.delegations, DIRECTORY);
     assert_int_equal(add_name(&fixture, BOB), 0);
     delegations_free(fixture.delegations);
 }
 
-/* What the leader before it lent may still run. Files that were made then may be told of. */
-static void a_new_leader_lets_nobody_add_names_for_a_while(void **state)
+/* Delegations granted by the previous leader may still be active. Files created under them may
+ * still be reported. */
+static void a_new_leader_blocks_new_names_for_a_grace_period(void **state)
 {
     struct delegation_change made = {.directory_id = DIRECTORY, .client = ANN, .at_once = true};
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture);
+    init_fixture(&fixture);
     delegations_lead(fixture.delegations);
     assert_int_equal(add_name(&fixture, BOB), DELEGATION_HELD_MS);
     assert_int_equal(add_name(&fixture, ANN), DELEGATION_HELD_MS);
-    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_REFUSED);
+    assert_int_equal(delegate(&fixture, ANN, true), DELEGATION_REFUSED);
     assert_int_equal(delegations_begin_change(fixture.delegations, &made), 0);
     delegations_end_change(fixture.delegations, DIRECTORY);
     sim_clock_advance_ms(&fixture.sim, DELEGATION_HELD_MS);
@@ -135,28 +137,28 @@ static void a_new_leader_lets_nobody_add_names_for_a_while(void **state)
     delegations_free(fixture.delegations);
 }
 
-/* Another master led meanwhile, and may have let others add names. */
-static void who_leads_again_does_not_trust_what_it_knew(void **state)
+/* Another master was the leader in between, and may have let other clients add names. */
+static void a_reelected_leader_discards_its_old_state(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED);
-    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_RENEWED);
+    init_fixture(&fixture);
+    assert_int_equal(delegate(&fixture, ANN, false), DELEGATION_GRANTED);
+    assert_int_equal(delegate(&fixture, ANN, true), DELEGATION_RENEWED);
     delegations_lead(fixture.delegations);
     sim_clock_advance_ms(&fixture.sim, DELEGATION_HELD_MS);
-    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_GRANTED);
+    assert_int_equal(delegate(&fixture, ANN, true), DELEGATION_GRANTED);
     delegations_free(fixture.delegations);
 }
 
-/* Memory does not grow with the directories that were ever changed. */
-static void a_million_directories_are_forgotten_again(void **state)
+/* Memory must not grow with the number of directories ever changed. */
+static void state_stays_bounded_over_a_million_directories(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture);
+    init_fixture(&fixture);
     for (uint64_t id = 1; id <= 1000000; id++) {
         struct delegation_change change = {.directory_id = id, .client = BOB};
 
@@ -175,14 +177,14 @@ static void a_million_directories_are_forgotten_again(void **state)
     delegations_free(fixture.delegations);
 }
 
-static void a_new_directory_stays_lent_where_the_store_may_have_more_names(void **state)
+static void a_new_directory_stays_delegated_without_a_complete_listing(void **state)
 {
     const struct delegation_names known = {.known = true};
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED);
+    init_fixture(&fixture);
+    assert_int_equal(delegate(&fixture, ANN, false), DELEGATION_GRANTED);
     assert_int_equal(delegations_grant(fixture.delegations, DIRECTORY, ANN, &known),
                      DELEGATION_REFUSED);
     delegations_note_new(fixture.delegations, DIRECTORY, true);
@@ -193,25 +195,25 @@ static void a_new_directory_stays_lent_where_the_store_may_have_more_names(void 
     sim_clock_advance_ms(&fixture.sim, DELEGATION_HELD_MS);
     assert_int_equal(delegations_grant(fixture.delegations, DIRECTORY, ANN, &known),
                      DELEGATION_REFUSED);
-    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_RENEWED);
+    assert_int_equal(delegate(&fixture, ANN, true), DELEGATION_RENEWED);
     delegations_note_new(fixture.delegations, DIRECTORY, false);
     assert_int_equal(delegations_grant(fixture.delegations, DIRECTORY, ANN, &known),
                      DELEGATION_REFUSED);
     delegations_free(fixture.delegations);
 }
 
-static void containers_are_given_out_once_and_asked_for_in_time(void **state)
+static void containers_are_allocated_once_and_refilled_early(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture);
+    init_fixture(&fixture);
     assert_int_equal(delegations_take_containers(fixture.delegations, 1), 0);
     assert_true(delegations_want_containers(fixture.delegations));
     delegations_add_containers(fixture.delegations, 100, 10);
     assert_false(delegations_want_containers(fixture.delegations));
     assert_int_equal(delegations_take_containers(fixture.delegations, 6), 100);
-    assert_true(delegations_want_containers(fixture.delegations)); /* before the rest is used */
+    assert_true(delegations_want_containers(fixture.delegations)); /* refill before running out */
     delegations_add_containers(fixture.delegations, 200, 10);
     assert_int_equal(delegations_take_containers(fixture.delegations, 4), 106);
     assert_int_equal(delegations_take_containers(fixture.delegations, 10), 200);
@@ -222,15 +224,15 @@ static void containers_are_given_out_once_and_asked_for_in_time(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(only_the_client_that_has_a_directory_adds_to_it),
-        cmocka_unit_test(what_somebody_waited_for_is_not_lent_again_at_once),
-        cmocka_unit_test(names_are_told_again_after_somebody_else_added_one),
-        cmocka_unit_test(nothing_is_lent_while_a_name_is_being_added),
-        cmocka_unit_test(a_new_leader_lets_nobody_add_names_for_a_while),
-        cmocka_unit_test(who_leads_again_does_not_trust_what_it_knew),
-        cmocka_unit_test(a_million_directories_are_forgotten_again),
-        cmocka_unit_test(a_new_directory_stays_lent_where_the_store_may_have_more_names),
-        cmocka_unit_test(containers_are_given_out_once_and_asked_for_in_time),
+        cmocka_unit_test(only_the_holder_may_add_names),
+        cmocka_unit_test(a_contended_directory_is_not_delegated_again_at_once),
+        cmocka_unit_test(names_are_resent_after_another_client_added_one),
+        cmocka_unit_test(no_delegation_while_a_name_is_being_added),
+        cmocka_unit_test(a_new_leader_blocks_new_names_for_a_grace_period),
+        cmocka_unit_test(a_reelected_leader_discards_its_old_state),
+        cmocka_unit_test(state_stays_bounded_over_a_million_directories),
+        cmocka_unit_test(a_new_directory_stays_delegated_without_a_complete_listing),
+        cmocka_unit_test(containers_are_allocated_once_and_refilled_early),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

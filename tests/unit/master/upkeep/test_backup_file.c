@@ -1,4 +1,4 @@
-/* A backup's file comes back as it was, or not at all. */
+/* A backup file is either read back intact or rejected. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -30,7 +30,7 @@ static void must(enum alx_code code, const struct alx_error *err)
     }
 }
 
-/* Half of it can be compressed. */
+/* Write a backup of which half is compressible. */
 static void fixture_init(struct fixture *f)
 {
     _Atomic bool never = false;
@@ -78,7 +78,7 @@ static enum alx_code read_back(struct fixture *f, struct alx_error *err)
     return code;
 }
 
-static void what_went_in_comes_out(void **state)
+static void a_backup_round_trips(void **state)
 {
     struct ufs_status status;
     struct fixture f;
@@ -89,11 +89,11 @@ static void what_went_in_comes_out(void **state)
     must(read_back(&f, &err), &err);
     must(ufs_stat(f.ufs, "/deep/er/b.gz", &status, &err), &err);
     assert_true(status.length_bytes < BYTES * 6 / 10);
-    assert_int_equal(status.mode, 0600); /* it may name credentials */
+    assert_int_equal(status.mode, 0600); /* it may contain credentials */
     fixture_end(&f);
 }
 
-static void one_that_is_cut_or_damaged_is_refused(void **state)
+static void a_truncated_or_corrupt_backup_is_rejected(void **state)
 {
     char path[128];
     struct fixture f;
@@ -126,7 +126,7 @@ static void one_that_is_cut_or_damaged_is_refused(void **state)
     fixture_end(&f);
 }
 
-static void one_that_is_given_up_leaves_nothing(void **state)
+static void a_cancelled_backup_leaves_no_file(void **state)
 {
     _Atomic bool at_once = true;
     struct ufs_status status;
@@ -140,7 +140,7 @@ static void one_that_is_given_up_leaves_nothing(void **state)
     fixture_end(&f);
 }
 
-static void names_tell_their_time(void **state)
+static void backup_names_encode_their_time(void **state)
 {
     static const char *const others[] = {"alluxio-backup-2026-12-17-.gz", "alluxio-backup-.gz",
                                          "alluxio-backup-2026-12-17-5.gz.tmp", "a"};
@@ -157,7 +157,7 @@ static void names_tell_their_time(void **state)
     }
 }
 
-static void the_last_time_was_today_or_yesterday(void **state)
+static void the_last_scheduled_time_is_today_or_yesterday(void **state)
 {
     const int64_t midnight = 1602547200000, hour = 3600000;
 
@@ -171,11 +171,11 @@ static void the_last_time_was_today_or_yesterday(void **state)
     assert_int_equal(backup_last_ms("05:00x", midnight), 0);
 }
 
-static void the_newest_backups_stay_and_so_does_all_else(void **state)
+static void retention_keeps_the_newest_backups_and_other_files(void **state)
 {
     static const char *const stay[] = {"alluxio-backup-2020-10-13-5.gz",
                                        "alluxio-backup-2020-10-13-12.gz", "notes.gz",
-                                       /* the clock was wrong */
+                                       /* written while the clock was wrong */
                                        "alluxio-backup-2030-10-13-1917993600000.gz"};
     static const char *const go[] = {"alluxio-backup-2020-10-13-1.gz",
                                      "alluxio-backup-2020-10-13-4.gz"};
@@ -206,12 +206,12 @@ static void the_newest_backups_stay_and_so_does_all_else(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_went_in_comes_out),
-        cmocka_unit_test(one_that_is_cut_or_damaged_is_refused),
-        cmocka_unit_test(one_that_is_given_up_leaves_nothing),
-        cmocka_unit_test(names_tell_their_time),
-        cmocka_unit_test(the_last_time_was_today_or_yesterday),
-        cmocka_unit_test(the_newest_backups_stay_and_so_does_all_else),
+        cmocka_unit_test(a_backup_round_trips),
+        cmocka_unit_test(a_truncated_or_corrupt_backup_is_rejected),
+        cmocka_unit_test(a_cancelled_backup_leaves_no_file),
+        cmocka_unit_test(backup_names_encode_their_time),
+        cmocka_unit_test(the_last_scheduled_time_is_today_or_yesterday),
+        cmocka_unit_test(retention_keeps_the_newest_backups_and_other_files),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

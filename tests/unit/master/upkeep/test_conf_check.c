@@ -1,4 +1,4 @@
-/* Which properties `fsadmin doctor` names. */
+/* Which inconsistent properties `fsadmin doctor` reports. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,8 +9,8 @@
 
 #include "master/upkeep/conf_check.h"
 
-#define MUST CONF_ALLUXIO_LOCALITY_ORDER           /* of all processes */
-#define SHOULD CONF_ALLUXIO_WORKER_ALLOCATOR_CLASS /* of workers */
+#define MUST CONF_ALLUXIO_LOCALITY_ORDER           /* applies to all processes */
+#define SHOULD CONF_ALLUXIO_WORKER_ALLOCATOR_CLASS /* applies to workers */
 #define MAY CONF_ALLUXIO_WORKER_HOSTNAME
 
 static struct conf_check *check;
@@ -57,7 +57,7 @@ static size_t fill(const struct said *said, Alluxio__Grpc__ConfigProperty out[3]
     return count;
 }
 
-static void worker_says(int64_t id, struct said said)
+static void report_worker_conf(int64_t id, struct said said)
 {
     Alluxio__Grpc__ConfigProperty properties[3], *list[3];
 
@@ -80,23 +80,23 @@ static const Alluxio__Grpc__Meta__ConfigCheckReport *compare(size_t count)
 static void servers_that_agree_pass(void **state)
 {
     (void)state;
-    worker_says(1, (struct said){"node", "x", "a", "SITE_PROPERTY"});
-    worker_says(2, (struct said){"node", "x", "b", "SITE_PROPERTY"});
+    report_worker_conf(1, (struct said){"node", "x", "a", "SITE_PROPERTY"});
+    report_worker_conf(2, (struct said){"node", "x", "b", "SITE_PROPERTY"});
     assert_int_equal(compare(3)->status, ALLUXIO__GRPC__META__CONFIG_STATUS__PASSED);
-    worker_says(2, (struct said){"rack", "x", "b", "DEFAULT"});
-    worker_says(1, (struct said){"node", "x", "a", "DEFAULT"}); /* nobody has set it */
+    report_worker_conf(2, (struct said){"rack", "x", "b", "DEFAULT"});
+    report_worker_conf(1, (struct said){"node", "x", "a", "DEFAULT"}); /* only defaults differ */
     assert_int_equal(compare(2)->status, ALLUXIO__GRPC__META__CONFIG_STATUS__PASSED);
 }
 
-static void each_value_is_told_with_its_servers(void **state)
+static void each_value_is_reported_with_its_servers(void **state)
 {
     const Alluxio__Grpc__Meta__ConfigCheckReport *report;
     const Alluxio__Grpc__Meta__InconsistentProperty *property;
 
     (void)state;
-    worker_says(1, (struct said){"node", "x", NULL, "DEFAULT"});
-    worker_says(2, (struct said){"rack", NULL, NULL, "SITE_PROPERTY"});
-    worker_says(3, (struct said){"node", "x", NULL, "SITE_PROPERTY"});
+    report_worker_conf(1, (struct said){"node", "x", NULL, "DEFAULT"});
+    report_worker_conf(2, (struct said){"rack", NULL, NULL, "SITE_PROPERTY"});
+    report_worker_conf(3, (struct said){"node", "x", NULL, "SITE_PROPERTY"});
     report = compare(3);
     assert_int_equal(report->status, ALLUXIO__GRPC__META__CONFIG_STATUS__FAILED);
     assert_int_equal(report->n_errors, 1);
@@ -116,7 +116,7 @@ static void each_value_is_told_with_its_servers(void **state)
     assert_string_equal(property->values[1]->value->values[0], "b:1");
 }
 
-static void masters_are_not_asked_for_what_is_the_workers(void **state)
+static void worker_properties_are_not_checked_on_masters(void **state)
 {
     const struct said of_master = {"node", NULL, NULL, "SITE_PROPERTY"};
     Alluxio__Grpc__ConfigProperty properties[3], *list[3];
@@ -126,10 +126,10 @@ static void masters_are_not_asked_for_what_is_the_workers(void **state)
     const Alluxio__Grpc__Meta__ConfigCheckReport *report;
 
     (void)state;
-    worker_says(1, (struct said){"node", "x", NULL, "SITE_PROPERTY"});
+    report_worker_conf(1, (struct said){"node", "x", NULL, "SITE_PROPERTY"});
     report = conf_check_compare(check, servers, 2, arena);
     assert_int_equal(report->status, ALLUXIO__GRPC__META__CONFIG_STATUS__PASSED);
-    worker_says(1, (struct said){"rack", "x", NULL, "SITE_PROPERTY"});
+    report_worker_conf(1, (struct said){"rack", "x", NULL, "SITE_PROPERTY"});
     report = conf_check_compare(check, servers, 2, arena);
     assert_int_equal(report->status, ALLUXIO__GRPC__META__CONFIG_STATUS__FAILED);
     conf_reported_free(said);
@@ -139,8 +139,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(servers_that_agree_pass, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(each_value_is_told_with_its_servers, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(masters_are_not_asked_for_what_is_the_workers, set_up,
+        cmocka_unit_test_setup_teardown(each_value_is_reported_with_its_servers, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(worker_properties_are_not_checked_on_masters, set_up,
                                         tear_down),
     };
 

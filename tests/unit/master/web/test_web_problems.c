@@ -8,7 +8,7 @@
 
 #include "master/web/web_internal.h"
 
-static int64_t worker(struct block_master *blocks, char *host, int64_t used)
+static int64_t register_worker(struct block_master *blocks, char *host, int64_t used)
 {
     Alluxio__Grpc__WorkerNetAddress address = ALLUXIO__GRPC__WORKER_NET_ADDRESS__INIT;
     Alluxio__Grpc__Block__RegisterWorkerPRequest request =
@@ -42,7 +42,7 @@ static int64_t worker(struct block_master *blocks, char *host, int64_t used)
     return request.workerid;
 }
 
-static void beat(struct block_master *blocks, int64_t id)
+static void heartbeat(struct block_master *blocks, int64_t id)
 {
     Alluxio__Grpc__Block__BlockHeartbeatPRequest request =
         ALLUXIO__GRPC__BLOCK__BLOCK_HEARTBEAT_PREQUEST__INIT;
@@ -56,8 +56,10 @@ static void beat(struct block_master *blocks, int64_t id)
     arena_free(arena);
 }
 
-/* The problem at @index has the level and says @text; NULL: there is none. */
-static void expect(const struct master *master, size_t index, const char *level, const char *text)
+/* Check that problem @index has @level and contains @text. A NULL @level means that the list ends
+ * at @index. */
+static void expect_problem(const struct master *master, size_t index, const char *level,
+                           const char *text)
 {
     json_t *all = web_worker_problems(master), *one = json_array_get(all, index);
 
@@ -81,7 +83,7 @@ static void set_heartbeat(struct conf *conf, const char *interval)
                      ALX_OK);
 }
 
-static void a_silent_worker_a_lost_one_and_a_full_tier_are_named(void **state)
+static void silent_workers_lost_workers_and_full_tiers_are_reported(void **state)
 {
     struct sim_clock clock;
     struct block_master_options options = {
@@ -95,38 +97,38 @@ static void a_silent_worker_a_lost_one_and_a_full_tier_are_named(void **state)
     sim_clock_init(&clock, 1000000);
     sim_clock_advance_ms(&clock, 1000);
     assert_int_equal(block_master_new(&options, &master.blocks, &err), ALX_OK);
-    expect(&master, 0, "error", "No worker is running");
-    first = worker(master.blocks, "alpha", 10);
-    (void)worker(master.blocks, "beta", 20);
-    expect(&master, 0, NULL, NULL);
+    expect_problem(&master, 0, "error", "No worker is running");
+    first = register_worker(master.blocks, "alpha", 10);
+    (void)register_worker(master.blocks, "beta", 20);
+    expect_problem(&master, 0, NULL, NULL);
     sim_clock_advance_ms(&clock, 3000);
-    beat(master.blocks, first);
-    expect(&master, 0, "error", "No heartbeat from 1 worker: beta");
-    expect(&master, 1, NULL, NULL);
+    heartbeat(master.blocks, first);
+    expect_problem(&master, 0, "error", "No heartbeat from 1 worker: beta");
+    expect_problem(&master, 1, NULL, NULL);
     set_heartbeat(master.conf, "10s");
-    expect(&master, 0, NULL, NULL);
+    expect_problem(&master, 0, NULL, NULL);
     set_heartbeat(master.conf, "1s");
     sim_clock_advance_ms(&clock, 58000);
-    beat(master.blocks, first);
+    heartbeat(master.blocks, first);
     block_master_check_workers(master.blocks);
-    expect(&master, 0, "error", "1 worker is lost: beta");
-    expect(&master, 1, NULL, NULL);
+    expect_problem(&master, 0, "error", "1 worker is lost: beta");
+    expect_problem(&master, 1, NULL, NULL);
     for (int i = 0; i < 7; i++) {
         char host[] = "full-0";
 
         host[5] = (char)('0' + i);
-        (void)worker(master.blocks, host, 1000);
+        (void)register_worker(master.blocks, host, 1000);
     }
     sim_clock_advance_ms(&clock, 5000);
-    expect(&master, 1, "error", "of 8 workers: ");
-    expect(&master, 1, "error", " and 3 more");
-    expect(&master, 2, "note", "A tier is full on 7 workers: full-");
-    expect(&master, 3, NULL, NULL); /* 7,010 of 8,000 bytes */
+    expect_problem(&master, 1, "error", "of 8 workers: ");
+    expect_problem(&master, 1, "error", " and 3 more");
+    expect_problem(&master, 2, "note", "A tier is full on 7 workers: full-");
+    expect_problem(&master, 3, NULL, NULL); /* 7,010 of 8,000 bytes */
     block_master_free(master.blocks);
 
     assert_int_equal(block_master_new(&options, &master.blocks, &err), ALX_OK);
-    (void)worker(master.blocks, "alpha", 960);
-    expect(&master, 0, "note", "Tier MEM is 96 % full");
+    (void)register_worker(master.blocks, "alpha", 960);
+    expect_problem(&master, 0, "note", "Tier MEM is 96 % full");
     block_master_free(master.blocks);
     conf_free(master.conf);
 }
@@ -134,7 +136,7 @@ static void a_silent_worker_a_lost_one_and_a_full_tier_are_named(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_silent_worker_a_lost_one_and_a_full_tier_are_named),
+        cmocka_unit_test(silent_workers_lost_workers_and_full_tiers_are_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* What the web port tells of stores, over a master whose store says and does what the test wants. */
+/* The UFS status that the web port reports, on a master with a scripted UFS. */
 #include "store_fixture.h"
 
 #include <arpa/inet.h>
@@ -11,12 +11,12 @@
 #include "master/web/web_internal.h"
 
 static struct master_web web;
-static struct master shown; /* the master, with a clock of its own */
+static struct master shown; /* a copy of the master with a simulated clock */
 static struct sim_clock time_now;
-static struct rpc_client *visitor;
+static struct rpc_client *web_client;
 
 static atomic_uint lists, lists_to_fail;
-static sem_t *_Atomic list_waits_for; /* NULL: for nothing */
+static sem_t *_Atomic list_waits_for; /* NULL: listings do not block */
 
 static enum alx_code list_then(struct ufs *ufs, const char *path, ufs_visit_fn visit, void *context,
                                struct alx_error *err)
@@ -34,7 +34,7 @@ static enum alx_code list_then(struct ufs *ufs, const char *path, ufs_visit_fn v
     return ufs_local_driver.list(ufs, path, visit, context, err);
 }
 
-/* As that of an old HDFS: one attempt fails, and then it is content not to know. */
+/* Behave like an old HDFS: one attempt fails, then the space is reported as unknown. */
 static enum alx_code no_space_known(struct ufs *ufs, int64_t *out_total_bytes,
                                     int64_t *out_used_bytes, struct alx_error *err)
 {
@@ -62,9 +62,9 @@ static int set_up_browsing(void **state, uint32_t browse_ms)
     cluster_metrics_init(shown.clock);
     web = (struct master_web){.master = &shown, .browse_ms = browse_ms};
     pthread_mutex_init(&web.stores_lock, NULL);
-    must(rpc_client_new(conf, 1, &visitor, &err), &err);
-    web.rpc = visitor;
-    must(master_link_open(conf, visitor, NULL, &web.masters, &err), &err);
+    must(rpc_client_new(conf, 1, &web_client, &err), &err);
+    web.rpc = web_client;
+    must(master_link_open(conf, web_client, NULL, &web.masters, &err), &err);
     must(web_server_start("127.0.0.1", 0, routes, &web.server, &err), &err);
     atomic_store(&lists, 0);
     return 0;
@@ -75,7 +75,7 @@ static int set_up_web(void **state)
     return set_up_browsing(state, READY_MS);
 }
 
-static int set_up_impatient_web(void **state)
+static int set_up_short_timeout(void **state)
 {
     return set_up_browsing(state, 300);
 }
@@ -84,13 +84,13 @@ static int tear_down_web(void **state)
 {
     web_server_stop(web.server);
     master_link_close(web.masters);
-    rpc_client_free(visitor);
+    rpc_client_free(web_client);
     free(web.stores);
     pthread_mutex_destroy(&web.stores_lock);
     return tear_down(state);
 }
 
-/* The caller's. */
+/* Fetch @target and parse it as JSON. The caller owns the result. */
 static json_t *get(const char *target)
 {
     struct sockaddr_in address = {.sin_family = AF_INET,
@@ -117,8 +117,8 @@ static json_t *get(const char *target)
     return page;
 }
 
-/* What the page says of the only store; NULL: all is well. */
-static void expect_store(const char *error)
+/* Check the error that the page shows for the only UFS. NULL means healthy. */
+static void expect_ufs_error(const char *error)
 {
     json_t *page = get("/stores");
     json_t *said =
@@ -132,33 +132,33 @@ static void expect_store(const char *error)
     json_decref(page);
 }
 
-static void a_store_that_fails_is_shown_with_the_next_refresh(void **state)
+static void a_failing_ufs_is_shown_at_the_next_refresh(void **state)
 {
     (void)state;
     atomic_store(&lists_to_fail, 1);
-    expect_store("out of order");
-    expect_store("out of order");
+    expect_ufs_error("out of order");
+    expect_ufs_error("out of order");
     assert_int_equal(atomic_load(&lists), 1);
     sim_clock_advance_ms(&time_now, 3000);
-    expect_store(NULL);
+    expect_ufs_error(NULL);
     assert_int_equal(atomic_load(&lists), 2);
     sim_clock_advance_ms(&time_now, 999);
-    expect_store(NULL);
+    expect_ufs_error(NULL);
     assert_int_equal(atomic_load(&lists), 2);
     atomic_store(&lists_to_fail, 1);
     sim_clock_advance_ms(&time_now, 1);
-    expect_store("out of order");
+    expect_ufs_error("out of order");
     assert_int_equal(atomic_load(&lists), 3);
 }
 
 static void expect_lists_after(uint64_t ms, const char *error, unsigned count)
 {
     sim_clock_advance_ms(&time_now, ms);
-    expect_store(error);
+    expect_ufs_error(error);
     assert_int_equal(atomic_load(&lists), count);
 }
 
-static void a_store_that_charges_is_asked_each_minute_and_while_in_use(void **state)
+static void a_metered_ufs_is_probed_each_minute_and_while_in_use(void **state)
 {
     Alluxio__Grpc__Metric begun = ALLUXIO__GRPC__METRIC__INIT, *reported = &begun;
     Alluxio__Grpc__Metric__TagsEntry tag = ALLUXIO__GRPC__METRIC__TAGS_ENTRY__INIT, *tags = &tag;
@@ -173,7 +173,7 @@ static void a_store_that_charges_is_asked_each_minute_and_while_in_use(void **st
     expect_lists_after(57999, NULL, 1);
     expect_lists_after(1, NULL, 2);
 
-    /* A call of this master fails. */
+    /* A UFS call made by this master fails. */
     must(ufs_mount_open(mount, false, &ufs, &err), &err);
     atomic_store(&lists_to_fail, 2);
     assert_int_equal(ufs_check(ufs, &err), ALX_UNAVAILABLE);
@@ -181,7 +181,7 @@ static void a_store_that_charges_is_asked_each_minute_and_while_in_use(void **st
     expect_lists_after(3000, NULL, 5);
     expect_lists_after(2000, NULL, 5);
 
-    /* A worker begins one, of another store and then of this one. */
+    /* A worker starts a call, first to another UFS and then to this one. */
     begun.tags = &tags;
     begun.n_tags = 1;
     tag.key = (char *)(uintptr_t) "UFS";
@@ -199,7 +199,7 @@ static void a_store_that_charges_is_asked_each_minute_and_while_in_use(void **st
     expect_lists_after(2000, NULL, 6);
 }
 
-static void a_write_that_failed_before_anybody_looked_is_shown(void **state)
+static void a_write_error_before_the_first_page_view_is_shown(void **state)
 {
     Alluxio__Grpc__Metric failed = ALLUXIO__GRPC__METRIC__INIT, *reported = &failed;
     Alluxio__Grpc__Metric__TagsEntry tag = ALLUXIO__GRPC__METRIC__TAGS_ENTRY__INIT, *tags = &tag;
@@ -217,11 +217,11 @@ static void a_write_that_failed_before_anybody_looked_is_shown(void **state)
     failed.value = 1;
     cluster_metrics_add("Worker", &reported, 1);
     sim_clock_advance_ms(&time_now, 29999);
-    expect_store("failed to write");
+    expect_ufs_error("failed to write");
     failed.value = 0;
     cluster_metrics_add("Worker", &reported, 1);
     sim_clock_advance_ms(&time_now, 1);
-    expect_store(NULL);
+    expect_ufs_error(NULL);
 }
 
 static int mkdir_errno;
@@ -234,7 +234,7 @@ static enum alx_code mkdir_fails(struct ufs *ufs, const char *path,
     return alx_from_errno(err, mkdir_errno, "making %s", path);
 }
 
-static void a_store_that_refuses_the_masters_changes_is_shown(void **state)
+static void a_ufs_that_rejects_the_masters_changes_is_shown(void **state)
 {
     struct alx_error err;
     struct ufs *ufs;
@@ -244,10 +244,10 @@ static void a_store_that_refuses_the_masters_changes_is_shown(void **state)
     must(ufs_mount_open(mount, false, &ufs, &err), &err);
     mkdir_errno = EEXIST;
     assert_int_not_equal(ufs_mkdir(ufs, "/d", NULL, &err), ALX_OK);
-    expect_store(NULL);
+    expect_ufs_error(NULL);
     mkdir_errno = EROFS;
     assert_int_not_equal(ufs_mkdir(ufs, "/d", NULL, &err), ALX_OK);
-    expect_store("read-only");
+    expect_ufs_error("read-only");
 }
 
 static void expect_file(const char *name, const char *error)
@@ -265,7 +265,7 @@ static void expect_file(const char *name, const char *error)
     json_decref(page);
 }
 
-static void an_attempt_that_failed_is_no_error_of_the_next(void **state)
+static void a_successful_retry_shows_no_error(void **state)
 {
     (void)state;
     shell("touch ufs/file");
@@ -274,9 +274,9 @@ static void an_attempt_that_failed_is_no_error_of_the_next(void **state)
     assert_int_equal(atomic_load(&lists_to_fail), 0);
 }
 
-static void a_browser_does_not_wait_as_long_as_the_store_does(void **state)
+static void browsing_times_out_before_the_ufs_does(void **state)
 {
-    static sem_t answer; /* outlives the test: the store waits for it */
+    static sem_t answer; /* static: the UFS thread may wait on it after the test returns */
 
     (void)state;
     (void)sem_init(&answer, 0, 0);
@@ -289,18 +289,18 @@ static void a_browser_does_not_wait_as_long_as_the_store_does(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_store_that_fails_is_shown_with_the_next_refresh,
-                                        set_up_web, tear_down_web),
-        cmocka_unit_test_setup_teardown(a_store_that_charges_is_asked_each_minute_and_while_in_use,
-                                        set_up_web, tear_down_web),
-        cmocka_unit_test_setup_teardown(a_write_that_failed_before_anybody_looked_is_shown,
-                                        set_up_web, tear_down_web),
-        cmocka_unit_test_setup_teardown(a_store_that_refuses_the_masters_changes_is_shown,
-                                        set_up_web, tear_down_web),
-        cmocka_unit_test_setup_teardown(an_attempt_that_failed_is_no_error_of_the_next, set_up_web,
+        cmocka_unit_test_setup_teardown(a_failing_ufs_is_shown_at_the_next_refresh, set_up_web,
                                         tear_down_web),
-        cmocka_unit_test_setup_teardown(a_browser_does_not_wait_as_long_as_the_store_does,
-                                        set_up_impatient_web, tear_down_web),
+        cmocka_unit_test_setup_teardown(a_metered_ufs_is_probed_each_minute_and_while_in_use,
+                                        set_up_web, tear_down_web),
+        cmocka_unit_test_setup_teardown(a_write_error_before_the_first_page_view_is_shown,
+                                        set_up_web, tear_down_web),
+        cmocka_unit_test_setup_teardown(a_ufs_that_rejects_the_masters_changes_is_shown, set_up_web,
+                                        tear_down_web),
+        cmocka_unit_test_setup_teardown(a_successful_retry_shows_no_error, set_up_web,
+                                        tear_down_web),
+        cmocka_unit_test_setup_teardown(browsing_times_out_before_the_ufs_does,
+                                        set_up_short_timeout, tear_down_web),
     };
 
     log_set_level(LOG_LEVEL_WARN);
