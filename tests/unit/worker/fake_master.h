@@ -1,5 +1,5 @@
-/* A master that knows some files and mount 1, takes what workers tell it, and can be told what to
- * answer. It speaks over a real port, so that the worker is tested as it is. */
+/* A fake master that knows some files and mount 1, records what workers report, and has
+ * configurable replies. It listens on a real port, so the worker runs unmodified. */
 #ifndef TEST_WORKER_FAKE_MASTER_H
 #define TEST_WORKER_FAKE_MASTER_H
 
@@ -21,7 +21,7 @@
 struct fake_file {
     uint64_t id, length_bytes, block_size_bytes;
     bool persisted, completed;
-    bool changed; /* in the UFS: it is found to have gone when somebody compares it */
+    bool changed; /* changed in the UFS: a metadata sync makes the file disappear */
     char ufs_path[256], fingerprint[256];
 };
 
@@ -32,12 +32,12 @@ struct fake_master {
     pthread_mutex_t lock;
     struct fake_file files[FAKE_FILES_MAX];
     size_t file_count;
-    uint64_t blocks[FAKE_BLOCKS_MAX]; /* the worker has, by registration, heartbeats, commits */
+    uint64_t blocks[FAKE_BLOCKS_MAX]; /* on the worker, from registration, heartbeats and commits */
     size_t block_count;
     int64_t to_free[16];
     size_t to_free_count;
     bool register_again;
-    _Atomic bool leaving; /* as the worker says */
+    _Atomic bool leaving; /* as reported by the worker */
     _Atomic int registrations, heartbeats, commits, commits_in_ufs, mount_lookups, info_lookups;
     enum alx_code refuse_commits, refuse_infos;
     double ufs_bytes_read; /* summed up from heartbeats */
@@ -77,9 +77,9 @@ static inline bool fake_has_block(struct fake_master *master, uint64_t id)
     return has;
 }
 
-static inline void fake_take_list(struct fake_master *master,
-                                  Alluxio__Grpc__Block__LocationBlockIdListEntry **entries,
-                                  size_t count)
+static inline void fake_put_blocks(struct fake_master *master,
+                                   Alluxio__Grpc__Block__LocationBlockIdListEntry **entries,
+                                   size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         for (size_t b = 0; b < entries[i]->value->n_blockid; b++) {
@@ -119,7 +119,7 @@ static inline void fake_worker_id(void *service, struct rpc_call *call, struct r
     rpc_call_reply(call, &reply.base);
 }
 
-/* Every block is on that worker alone. */
+/* Report every block as being on the test's worker only. */
 static inline void fake_block_info(void *service, struct rpc_call *call, struct rpc_bytes bytes)
 {
     Alluxio__Grpc__Block__GetBlockInfoPResponse reply =
@@ -171,7 +171,7 @@ static inline void fake_register_message(void *service, struct rpc_call *call,
         ALLUXIO__GRPC__BLOCK__REGISTER_WORKER_PRESPONSE__INIT;
 
     (void)pthread_mutex_lock(&master->lock);
-    fake_take_list(master, request->currentblocks, request->n_currentblocks);
+    fake_put_blocks(master, request->currentblocks, request->n_currentblocks);
     (void)pthread_mutex_unlock(&master->lock);
     rpc_call_send(call, &reply.base);
 }
@@ -192,8 +192,9 @@ static inline void fake_register_cancel(void *service, struct rpc_call *call)
     rpc_call_finish(call);
 }
 
-/* Of the one UFS: its URI is the tag, escaped. */
-static inline void fake_take_metric(struct fake_master *master, const Alluxio__Grpc__Metric *metric)
+/* Add up the bytes read from the only UFS. The metric's tag is the escaped UFS URI. */
+static inline void fake_record_metric(struct fake_master *master,
+                                      const Alluxio__Grpc__Metric *metric)
 {
     char tag[2 * sizeof(master->ufs_uri)];
     size_t length = 0;
@@ -226,12 +227,12 @@ static inline void fake_heartbeat(void *service, struct rpc_call *call, struct r
 
     master->leaving = request->leaving != 0;
     (void)pthread_mutex_lock(&master->lock);
-    fake_take_list(master, request->addedblocks, request->n_addedblocks);
+    fake_put_blocks(master, request->addedblocks, request->n_addedblocks);
     for (size_t i = 0; i < request->n_removedblockids; i++) {
         fake_drop_block(master, (uint64_t)request->removedblockids[i]);
     }
     for (size_t i = 0; request->options != NULL && i < request->options->n_metrics; i++) {
-        fake_take_metric(master, request->options->metrics[i]);
+        fake_record_metric(master, request->options->metrics[i]);
     }
     master->heartbeats++;
     command.has_commandtype = true;
@@ -298,7 +299,7 @@ static inline void fake_pins(void *service, struct rpc_call *call, struct rpc_by
     rpc_call_reply(call, &reply.base);
 }
 
-/* Of the files written to a worker the UFS has none. */
+/* Report that none of the files written to the worker is persisted. */
 static inline void fake_find_persisted(void *service, struct rpc_call *call, struct rpc_bytes bytes)
 {
     Alluxd__Posix__FindPersistedPResponse reply = ALLUXD__POSIX__FIND_PERSISTED_PRESPONSE__INIT;
@@ -308,7 +309,7 @@ static inline void fake_find_persisted(void *service, struct rpc_call *call, str
     rpc_call_reply(call, &reply.base);
 }
 
-/* By id, or by where it lies in the UFS. Under the lock; NULL: none. */
+/* Find a file by id or by UFS path, or return NULL. The caller holds the lock. */
 static inline struct fake_file *fake_find_file(struct fake_master *master, uint64_t id,
                                                const char *ufs_path)
 {
@@ -333,7 +334,7 @@ static inline void fake_refuse_file(struct rpc_call *call)
     rpc_call_fail(call, &err);
 }
 
-/* GetFileInfo, too: its request is a part of this. */
+/* Serve GetFileInfoFor, and also GetFileInfo, whose request is a subset of it. */
 static inline void fake_file_info(void *service, struct rpc_call *call, struct rpc_bytes bytes)
 {
     struct fake_master *master = service;
@@ -393,7 +394,7 @@ static inline void fake_file_info_by_id(void *service, struct rpc_call *call,
     fake_file_info(service, call, bytes);
 }
 
-/* All clients have died. */
+/* Report every client as dead. */
 static inline void fake_find_client(void *service, struct rpc_call *call, struct rpc_bytes bytes)
 {
     Alluxd__Posix__FindClientPResponse reply = ALLUXD__POSIX__FIND_CLIENT_PRESPONSE__INIT;
@@ -482,7 +483,7 @@ static const struct rpc_method fake_methods[] = {
     {.path = NULL},
 };
 
-/* More of a master, for some tests; NULL: nothing. */
+/* Additional methods that some tests need, or NULL. */
 static const struct rpc_method *fake_more_methods;
 
 static inline void fake_master_start(struct fake_master *master, const char *ufs_uri)

@@ -1,4 +1,4 @@
-/* What the tests of the worker share: temporary directories, a configuration, waiting. */
+/* Helpers shared by the worker tests: temporary directories, configuration, waiting. */
 #ifndef TEST_WORKER_SUPPORT_H
 #define TEST_WORKER_SUPPORT_H
 
@@ -27,7 +27,7 @@
 #define MIB (1u << 20)
 #define DEADLINE_MS 60000u
 
-/* Wait for a condition, under a deadline. */
+/* Wait for a condition. Fail the test after DEADLINE_MS. */
 #define wait_until(condition)                                                                      \
     do {                                                                                           \
         uint64_t wait_end = clock_mono_ms(clock_real()) + DEADLINE_MS;                             \
@@ -37,7 +37,7 @@
         }                                                                                          \
     } while (0)
 
-/* For calls in assert_ok(). */
+/* Return the thread's error struct, for calls inside assert_ok(). */
 static inline struct alx_error *test_error(void)
 {
     static __thread struct alx_error error;
@@ -66,7 +66,8 @@ static inline void place_make(struct place *place)
     place->conf = NULL;
 }
 
-/* key=value pairs, ended by NULL; "%s" in a value stands for the root. */
+/* Load a configuration from a NULL-terminated list of key=value pairs. "%s" in a value stands for
+ * the root. */
 static inline void place_configure(struct place *place, ...)
 {
     const char *overrides[64];
@@ -114,8 +115,8 @@ static inline void place_remove(struct place *place)
     (void)rmdir(place->root);
 }
 
-/* Where @folder (of one storage directory) has the cache file of container @number; with the @prefix "."
- * one that was set aside. False when there is none. */
+/* Find the cache file of container @number in the storage directory @folder. With the @prefix ".",
+ * find one that was set aside. Return false if there is none. */
 static inline bool find_cache_file(const char *folder, uint64_t number, const char *prefix,
                                    char out[PATH_MAX])
 {
@@ -133,7 +134,7 @@ static inline bool find_cache_file(const char *folder, uint64_t number, const ch
     return there;
 }
 
-/* As a disk or memory does it: the file system knows nothing of it. */
+/* Flip a bit as faulty hardware would, leaving the file's timestamps unchanged. */
 static inline void flip_bit(const char *path, uint64_t offset)
 {
     struct stat before;
@@ -149,8 +150,9 @@ static inline void flip_bit(const char *path, uint64_t offset)
     (void)close(fd);
 }
 
-/* Bytes that differ from page to page, by the number at the beginning of each 4 KiB. A file that takes over the
- * pages of another one has the same: of a file's id only the part counts that all have in common. */
+/* Fill @data with a pattern. Each 4 KiB starts with a number that makes pages differ. If @seed is a
+ * file id, only the bits common to all file ids count, so a file that takes over another file's
+ * pages has the same pattern. */
 static inline void fill_pattern(uint8_t *data, size_t bytes, uint64_t seed)
 {
     uint64_t part[512];

@@ -1,4 +1,4 @@
-/* A whole worker against a fake master and a UFS in a local directory, over real sockets. */
+/* Tests of a complete worker against a fake master and a local UFS, over real sockets. */
 #include "worker_fixture.h"
 
 #include <dirent.h>
@@ -88,7 +88,7 @@ static struct read_result read_as(struct fixture *fixture, const struct fake_fil
     request.offset = offset;
     request.length = length;
     request.has_chunk_size = true;
-    request.chunk_size = checked ? 8 * MIB : MIB; /* more than is checked at a time */
+    request.chunk_size = checked ? 8 * MIB : MIB; /* larger than one verification batch */
     request.has_checked = request.checked = checked;
     request.open_ufs_block_options = &ufs;
     if (file->persisted) {
@@ -156,7 +156,7 @@ static void a_block_of_a_ufs_file_is_read_cached_and_reported(void **state)
     size_t length = 9 * MIB + 77;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     assert_string_equal(fixture.master.address_host, "here");
     assert_string_equal(fixture.master.first_tier, "node");
     assert_string_equal(fixture.master.node, "here");
@@ -165,23 +165,23 @@ static void a_block_of_a_ufs_file_is_read_cached_and_reported(void **state)
     check_bytes(&result, 5, length, 0, BLOCK_BYTES);
     result = read_block(&fixture, file, 1, 1000, 5000, false);
     check_bytes(&result, 5, length, BLOCK_BYTES + 1000, 5000);
-    /* The last block, past its end: what there is. */
+    /* A read past the end of the last block returns the bytes that exist. */
     result = read_block(&fixture, file, 2, 10, BLOCK_BYTES, false);
     check_bytes(&result, 5, length, 2 * BLOCK_BYTES + 10, MIB + 77 - 10);
     wait_until(fake_has_block(&fixture.master, id_block(5, 0)));
     wait_until(store_has_block(fixture.worker->store, id_block(5, 0)));
-    /* Only the page that was touched. */
+    /* Only the page that was read is cached. */
     assert_false(store_has_block(fixture.worker->store, id_block(5, 1)));
-    /* And now without the UFS. */
+    /* The cached block is served without the UFS. */
     char path[PATH_MAX];
     (void)snprintf(path, sizeof(path), "%s/a", fixture.ufs);
     assert_int_equal(unlink(path), 0);
     result = read_block(&fixture, file, 0, 3, BLOCK_BYTES - 3, false);
     check_bytes(&result, 5, length, 3, BLOCK_BYTES - 3);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static double ufs_bytes_told(struct fake_master *master)
+static double ufs_bytes_reported(struct fake_master *master)
 {
     double bytes;
 
@@ -191,14 +191,14 @@ static double ufs_bytes_told(struct fake_master *master)
     return bytes;
 }
 
-static void the_master_is_told_once_what_was_read(void **state)
+static void bytes_read_are_reported_to_the_master_once(void **state)
 {
     struct fixture fixture;
     struct fake_file *file;
     int heartbeats;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     for (unsigned i = 1; i <= 2; i++) {
         struct read_result result;
         char name[] = {(char)('a' + i), '\0'};
@@ -206,15 +206,15 @@ static void the_master_is_told_once_what_was_read(void **state)
         file = add_persisted(&fixture, 5 + i, name, MIB);
         result = read_block(&fixture, file, 0, 0, MIB, false);
         check_bytes(&result, 5 + i, MIB, 0, MIB);
-        wait_until(ufs_bytes_told(&fixture.master) >= i * (double)MIB);
+        wait_until(ufs_bytes_reported(&fixture.master) >= i * (double)MIB);
         heartbeats = fixture.master.heartbeats;
         wait_until(fixture.master.heartbeats >= heartbeats + 3);
-        assert_true(ufs_bytes_told(&fixture.master) == i * (double)MIB);
+        assert_true(ufs_bytes_reported(&fixture.master) == i * (double)MIB);
     }
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void wrong_requests_are_refused_by_the_right_code(void **state)
+static void invalid_requests_fail_with_the_right_code(void **state)
 {
     struct fixture fixture;
     struct fake_file file = {.id = id_file(77), .block_size_bytes = BLOCK_BYTES};
@@ -223,7 +223,7 @@ static void wrong_requests_are_refused_by_the_right_code(void **state)
     char path[PATH_MAX];
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     result = read_block(&fixture, &file, 0, 0, 10, false);
     assert_int_equal(result.code, ALX_NOT_FOUND);
     assert_string_equal(TEST_ERR->message, "BlockMeta not found for blockId 1291845632");
@@ -240,10 +240,10 @@ static void wrong_requests_are_refused_by_the_right_code(void **state)
     result = read_block(&fixture, gone, 0, 0, 100, false);
     assert_int_equal(result.code, ALX_NOT_FOUND);
     free(result.data);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_mount_is_opened_again_only_when_it_is_another(void **state)
+static void a_mount_is_reopened_only_when_it_changes(void **state)
 {
     struct fixture fixture;
     struct fake_file *file, *elsewhere;
@@ -252,7 +252,7 @@ static void a_mount_is_opened_again_only_when_it_is_another(void **state)
     char path[PATH_MAX];
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", 100);
     result = read_block(&fixture, file, 0, 0, 100, false);
     check_bytes(&result, 5, 100, 0, 100);
@@ -264,7 +264,7 @@ static void a_mount_is_opened_again_only_when_it_is_another(void **state)
     assert_int_equal(result.code, ALX_INVALID_ARGUMENT);
     free(result.data);
     assert_ptr_equal(mount_find(fixture.worker->mounts, 1), mount);
-    /* Unmounted, and its id given to another: the root of the first one is below that. */
+    /* The mount id is reused for another mount, whose root is the parent of the first one's. */
     (void)snprintf(fixture.master.ufs_uri, sizeof(fixture.master.ufs_uri), "%s",
                    fixture.place.root);
     (void)snprintf(path, sizeof(path), "%s/ufs/b", fixture.place.root);
@@ -272,7 +272,7 @@ static void a_mount_is_opened_again_only_when_it_is_another(void **state)
     result = read_block(&fixture, elsewhere, 0, 0, 100, false);
     check_bytes(&result, 6, 100, 0, 100);
     assert_ptr_not_equal(mount_find(fixture.worker->mounts, 1), mount);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void no_cache_and_a_full_cache_serve_without_caching(void **state)
@@ -283,28 +283,28 @@ static void no_cache_and_a_full_cache_serve_without_caching(void **state)
     int64_t pins[1] = {(int64_t)id_file(8)};
 
     (void)state;
-    begin(&fixture, "2MB");
+    setup(&fixture, "2MB");
     file = add_persisted(&fixture, 5, "a", 3 * MIB);
     result = read_block(&fixture, file, 0, 5, 3 * MIB - 5, true);
     check_bytes(&result, 5, 3 * MIB, 5, 3 * MIB - 5);
     assert_int_equal(store_tier_usage(fixture.worker->store, 0).used_bytes, 0);
-    /* Larger than the whole cache: the beginning may be cached, all of it comes. */
+    /* The file is larger than the cache. Its start may be cached, and all of it is returned. */
     large = add_persisted(&fixture, 7, "b", 4 * MIB);
     result = read_block(&fixture, large, 0, 0, 4 * MIB, false);
     check_bytes(&result, 7, 4 * MIB, 0, 4 * MIB);
     assert_true(store_tier_usage(fixture.worker->store, 0).used_bytes <= 2 * MIB);
     (void)pins;
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_changed_ufs_file_is_never_mixed_with_what_was_cached(void **state)
+static void a_changed_ufs_file_is_never_mixed_with_cached_data(void **state)
 {
     struct fixture fixture;
     struct fake_file *file;
     struct read_result result;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", 4 * MIB);
     result = read_block(&fixture, file, 0, 0, MIB, false);
     check_bytes(&result, 5, 4 * MIB, 0, MIB);
@@ -313,22 +313,23 @@ static void a_changed_ufs_file_is_never_mixed_with_what_was_cached(void **state)
     check_bytes(&result, 99, 4 * MIB, 2 * MIB, MIB);
     result = read_block(&fixture, file, 0, 0, 4 * MIB, false);
     check_bytes(&result, 99, 4 * MIB, 0, 4 * MIB);
-    /* Shorter than the namespace says: the bytes there are, and a clean end. */
+    /* The UFS file is shorter than the master says: the read returns what exists and ends
+     * cleanly. */
     put_ufs(&fixture, "a", 100, 3 * MIB + 5);
     assert_ok(store_remove_block(fixture.worker->store, id_block(5, 0), NULL, TEST_ERR));
     result = read_block(&fixture, file, 0, 0, 4 * MIB, false);
     check_bytes(&result, 100, 3 * MIB + 5, 0, 3 * MIB + 5);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_replaced_file_is_not_read_on_from_its_successor(void **state)
+static void reading_a_replaced_file_never_returns_its_successor(void **state)
 {
     struct fixture fixture;
     struct fake_file *file;
     struct read_result result;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", 4 * MIB);
     result = read_block(&fixture, file, 0, 0, MIB, false);
     check_bytes(&result, 5, 4 * MIB, 0, MIB);
@@ -343,7 +344,7 @@ static void a_replaced_file_is_not_read_on_from_its_successor(void **state)
     free(result.data);
     result = read_block(&fixture, file, 0, 0, 4 * MIB, false);
     check_bytes(&result, 6, 4 * MIB, 0, 4 * MIB);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void note_fingerprint(struct fixture *fixture, struct fake_file *file, const char *path)
@@ -360,20 +361,20 @@ static void note_fingerprint(struct fixture *fixture, struct fake_file *file, co
     (void)pthread_mutex_unlock(&fixture->master.lock);
 }
 
-/* The reader may have had the beginning from another worker. */
-static void nothing_is_begun_of_a_version_that_the_master_does_not_know(void **state)
+/* The reader may have read the start of the file from another worker. */
+static void a_version_unknown_to_the_master_is_not_served(void **state)
 {
     struct fixture fixture;
     struct fake_file *file;
     struct read_result result;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", 4 * MIB);
     note_fingerprint(&fixture, file, "/a");
     struct fake_file opened = *file;
     put_ufs(&fixture, "a", 99, 4 * MIB); /* same length */
-    /* Only its mode has changed: so the master finds. */
+    /* The master's metadata sync finds that only the mode has changed. */
     result = read_block(&fixture, &opened, 0, 2 * MIB, MIB, false);
     check_bytes(&result, 99, 4 * MIB, 2 * MIB, MIB);
     assert_ok(store_remove_block(fixture.worker->store, id_block(5, 0), NULL, TEST_ERR));
@@ -384,10 +385,10 @@ static void nothing_is_begun_of_a_version_that_the_master_does_not_know(void **s
     assert_int_equal(result.code, ALX_NOT_FOUND);
     assert_int_equal(result.bytes, 0);
     free(result.data);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_reader_that_closes_early_is_let_go_at_once(void **state)
+static void a_read_closed_early_ends_immediately(void **state)
 {
     struct fixture fixture;
     struct fake_file *file;
@@ -399,7 +400,7 @@ static void a_reader_that_closes_early_is_let_go_at_once(void **state)
     enum alx_code code;
 
     (void)state;
-    begin(&fixture, "256MB");
+    setup(&fixture, "256MB");
     file = add_persisted(&fixture, 5, "a", 4 * MIB);
     request.has_block_id = request.has_length = true;
     request.block_id = (int64_t)id_block(5, 0);
@@ -419,7 +420,7 @@ static void a_reader_that_closes_early_is_let_go_at_once(void **state)
     assert_int_equal(code, ALX_OK);
     rpc_stream_close(stream);
     wait_until(metric_value(fixture.worker->metrics.active_reads) == 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 /* --- Writing by gRPC --- */
@@ -468,7 +469,7 @@ static Alluxio__Grpc__Block__WriteRequestCommand block_command(uint64_t block_id
     return command;
 }
 
-static enum alx_code finish(struct rpc_stream *stream)
+static enum alx_code finish_stream(struct rpc_stream *stream)
 {
     struct rpc_bytes message;
     enum alx_code code;
@@ -492,7 +493,7 @@ static void a_block_is_written_committed_and_read_back(void **state)
     struct read_result result;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     fill_pattern(data, length, 3);
     file = fake_add_file(&fixture.master, 3, 0, BLOCK_BYTES);
     file->completed = false;
@@ -517,8 +518,9 @@ static void a_block_is_written_committed_and_read_back(void **state)
         alluxio__grpc__block__write_response__free_unpacked(reply, NULL);
     }
     assert_int_equal(fixture.master.commits, 0);
-    assert_int_equal(finish(streams[1]), ALX_OK); /* the current block first, as clients do */
-    assert_int_equal(finish(streams[0]), ALX_OK);
+    assert_int_equal(finish_stream(streams[1]),
+                     ALX_OK); /* the current block first, as clients do */
+    assert_int_equal(finish_stream(streams[0]), ALX_OK);
     assert_int_equal(fixture.master.commits, 2);
     file->length_bytes = length;
     file->completed = true;
@@ -527,10 +529,10 @@ static void a_block_is_written_committed_and_read_back(void **state)
     result = read_block(&fixture, file, 0, 1, BLOCK_BYTES - 1, false);
     check_bytes(&result, 3, length, 1, BLOCK_BYTES - 1);
     free(data);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void writes_that_go_wrong_leave_no_block(void **state)
+static void failed_writes_leave_no_block(void **state)
 {
     struct fixture fixture;
     Alluxio__Grpc__Block__WriteRequestCommand command = block_command(id_block(3, 0));
@@ -538,7 +540,7 @@ static void writes_that_go_wrong_leave_no_block(void **state)
     uint8_t data[1000] = {0};
 
     (void)state;
-    begin(&fixture, "4MB");
+    setup(&fixture, "4MB");
     fake_add_file(&fixture.master, 3, 0, BLOCK_BYTES);
     /* An offset that does not match. */
     stream = open_write(&fixture);
@@ -547,9 +549,9 @@ static void writes_that_go_wrong_leave_no_block(void **state)
     command.has_offset = true;
     command.offset = 999;
     send_command(stream, &command);
-    assert_int_equal(finish(stream), ALX_INVALID_ARGUMENT);
+    assert_int_equal(finish_stream(stream), ALX_INVALID_ARGUMENT);
     assert_string_equal(TEST_ERR->message, "Offsets do not match [received: 999, expected: 1000].");
-    /* A writer that goes away. */
+    /* A writer that disconnects. */
     command = block_command(id_block(3, 0));
     stream = open_write(&fixture);
     send_command(stream, &command);
@@ -562,38 +564,38 @@ static void writes_that_go_wrong_leave_no_block(void **state)
     stream = open_write(&fixture);
     send_command(stream, &command);
     send_chunk(stream, data, sizeof(data));
-    assert_int_equal(finish(stream), ALX_FAILED_PRECONDITION);
+    assert_int_equal(finish_stream(stream), ALX_FAILED_PRECONDITION);
     fixture.master.refuse_commits = ALX_OK;
     assert_false(store_has_block(fixture.worker->store, id_block(3, 0)));
-    /* More than fits. */
+    /* A reservation that does not fit. */
     fake_add_file(&fixture.master, 4, 0, 64 * MIB);
     command = block_command(id_block(4, 0));
     command.space_to_reserve = 8 * MIB;
     stream = open_write(&fixture);
     send_command(stream, &command);
-    assert_int_equal(finish(stream), ALX_RESOURCE_EXHAUSTED);
-    /* Which is asked for only of a block that is not short. */
+    assert_int_equal(finish_stream(stream), ALX_RESOURCE_EXHAUSTED);
+    /* With reserve_after, only a block that exceeds that length makes the reservation. */
     command.has_reserve_after = true;
     for (unsigned fits = 0; fits < 2; fits++) {
         command.reserve_after = sizeof(data) - 1 + fits;
         stream = open_write(&fixture);
         send_command(stream, &command);
         send_chunk(stream, data, sizeof(data));
-        assert_int_equal(finish(stream), fits ? ALX_OK : ALX_RESOURCE_EXHAUSTED);
+        assert_int_equal(finish_stream(stream), fits ? ALX_OK : ALX_RESOURCE_EXHAUSTED);
     }
     /* The same block twice. */
     command = block_command(id_block(3, 0));
     stream = open_write(&fixture);
     send_command(stream, &command);
     send_chunk(stream, data, sizeof(data));
-    assert_int_equal(finish(stream), ALX_OK);
+    assert_int_equal(finish_stream(stream), ALX_OK);
     stream = open_write(&fixture);
     send_command(stream, &command);
-    assert_int_equal(finish(stream), ALX_INTERNAL);
-    end(&fixture);
+    assert_int_equal(finish_stream(stream), ALX_INTERNAL);
+    teardown(&fixture);
 }
 
-static void a_block_that_finds_no_room_halfway_goes_to_the_ufs(void **state)
+static void a_block_that_runs_out_of_space_falls_back_to_the_ufs(void **state)
 {
     struct fixture fixture;
     Alluxio__Grpc__Block__WriteRequestCommand command = block_command(id_block(3, 0));
@@ -605,7 +607,7 @@ static void a_block_that_finds_no_room_halfway_goes_to_the_ufs(void **state)
     int fd;
 
     (void)state;
-    begin(&fixture, "2MB");
+    setup(&fixture, "2MB");
     fake_add_file(&fixture.master, 3, 0, BLOCK_BYTES);
     fill_pattern(data, 4 * MIB, 3);
     command.type = ALLUXIO__GRPC__BLOCK__REQUEST_TYPE__UFS_FALLBACK_BLOCK;
@@ -617,7 +619,7 @@ static void a_block_that_finds_no_room_halfway_goes_to_the_ufs(void **state)
     for (size_t at = 0; at < 4 * MIB; at += MIB) {
         send_chunk(stream, data + at, MIB);
     }
-    assert_int_equal(finish(stream), ALX_OK);
+    assert_int_equal(finish_stream(stream), ALX_OK);
     assert_int_equal(fixture.master.commits_in_ufs, 1);
     assert_int_equal(store_tier_usage(fixture.worker->store, 0).used_bytes, 0);
     fetch_ufs_block_path(id_block(3, 0), below);
@@ -629,7 +631,7 @@ static void a_block_that_finds_no_room_halfway_goes_to_the_ufs(void **state)
     (void)close(fd);
     free(data);
     free(got);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static struct rpc_stream *write_hello(struct fixture *fixture,
@@ -668,15 +670,15 @@ static void a_ufs_file_is_written_whole_or_not_at_all(void **state)
     struct stat status;
 
     (void)state;
-    begin(&fixture, "4MB");
+    setup(&fixture, "4MB");
     (void)snprintf(directory, sizeof(directory), "%s/dir", fixture.ufs);
     (void)snprintf(path, sizeof(path), "%s/new", directory);
-    assert_int_equal(mkdir(directory, 0755), 0); /* a master would make it */
+    assert_int_equal(mkdir(directory, 0755), 0); /* a real master would create it */
     file = fake_add_file(&fixture.master, 3, 0, BLOCK_BYTES);
     (void)snprintf(file->ufs_path, sizeof(file->ufs_path), "%s", path);
     command.has_type = command.has_id = true;
     command.type = ALLUXIO__GRPC__BLOCK__REQUEST_TYPE__UFS_FILE;
-    command.id = -1; /* Alluxio's clients name the path alone */
+    command.id = -1; /* Alluxio's clients send only the path */
     command.create_ufs_file_options = &options;
     options.ufs_path = path;
     options.has_mount_id = options.has_mode = true;
@@ -686,32 +688,32 @@ static void a_ufs_file_is_written_whole_or_not_at_all(void **state)
     rpc_stream_close(stream);
     wait_until(metric_value(fixture.worker->metrics.active_writes) == 0);
     assert_int_not_equal(stat(path, &status), 0);
-    assert_int_equal(finish(write_hello(&fixture, &command)), ALX_OK);
+    assert_int_equal(finish_stream(write_hello(&fixture, &command)), ALX_OK);
     assert_int_equal(stat(path, &status), 0);
     assert_int_equal(status.st_size, 5);
     assert_int_equal(status.st_mode & 07777, 0640);
-    /* An empty file, by a client that names it. */
+    /* An empty file, from a client that sends the file id. */
     command.id = (int64_t)file->id;
     stream = open_write(&fixture);
     send_command(stream, &command);
-    assert_int_equal(finish(stream), ALX_OK);
+    assert_int_equal(finish_stream(stream), ALX_OK);
     assert_int_equal(stat(path, &status), 0);
     assert_int_equal(status.st_size, 0);
-    /* One that is removed while it is written, and one that was removed before. */
+    /* A file that is removed during the write, and one that was removed before it. */
     stream = write_hello(&fixture, &command);
     wait_until(count_entries(directory) == 2);
     file->id = id_file(4);
-    assert_int_equal(finish(stream), ALX_NOT_FOUND);
-    assert_int_equal(finish(write_hello(&fixture, &command)), ALX_NOT_FOUND);
+    assert_int_equal(finish_stream(stream), ALX_NOT_FOUND);
+    assert_int_equal(finish_stream(write_hello(&fixture, &command)), ALX_NOT_FOUND);
     assert_int_equal(stat(path, &status), 0);
     assert_int_equal(status.st_size, 0);
     assert_int_equal(count_entries(directory), 1);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* --- Short circuit of Alluxio's clients --- */
+/* --- Short-circuit I/O of Alluxio's clients --- */
 
-/* Another user where the test is run by root. */
+/* Open @path as another user if the test runs as root. */
 static int open_as_client(const char *path, int flags)
 {
     int fd;
@@ -724,7 +726,7 @@ static int open_as_client(const char *path, int flags)
     return fd;
 }
 
-/* Opens the block, and reads it as a client of another user. False: NOT_FOUND. */
+/* Open the block and read it as a client run by another user. Return false on NOT_FOUND. */
 static bool read_by_path(struct fixture *fixture, uint64_t block_id, uint8_t *out_data)
 {
     Alluxio__Grpc__Block__OpenLocalBlockRequest request =
@@ -753,8 +755,8 @@ static bool read_by_path(struct fixture *fixture, uint64_t block_id, uint8_t *ou
     assert_true(fd >= 0);
     assert_int_equal(read(fd, out_data, BLOCK_BYTES), BLOCK_BYTES);
     (void)close(fd);
-    assert_int_equal(finish(stream), ALX_OK);
-    assert_int_equal(access(opened->path, F_OK), -1); /* the name was for this reader */
+    assert_int_equal(finish_stream(stream), ALX_OK);
+    assert_int_equal(access(opened->path, F_OK), -1); /* the link existed only for this reader */
     alluxio__grpc__block__open_local_block_response__free_unpacked(opened, NULL);
     return true;
 }
@@ -771,7 +773,7 @@ static void a_local_block_is_created_and_opened_by_path(void **state)
     struct read_result result;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     assert_int_equal(chmod(fixture.place.root, 0755), 0);
     file = fake_add_file(&fixture.master, 3, 2 * BLOCK_BYTES, BLOCK_BYTES);
     file->completed = false;
@@ -800,7 +802,7 @@ static void a_local_block_is_created_and_opened_by_path(void **state)
         fill_pattern(data, BLOCK_BYTES, 30 + i);
         assert_int_equal(write(fd, data, BLOCK_BYTES), BLOCK_BYTES);
         (void)close(fd);
-        assert_int_equal(finish(stream), ALX_OK);
+        assert_int_equal(finish_stream(stream), ALX_OK);
     }
     assert_int_equal(fixture.master.commits, 2);
     result = read_block(&fixture, file, 1, 0, BLOCK_BYTES, false);
@@ -814,14 +816,14 @@ static void a_local_block_is_created_and_opened_by_path(void **state)
     assert_false(read_by_path(&fixture, id_block(3, 2), got));
     free(data);
     free(got);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 /* --- Unary --- */
 
 static void *put_soon(void *file)
 {
-    (void)usleep(50000); /* the removal waits for a second */
+    (void)usleep(50000); /* the removal waits up to a second */
     store_put(file);
     return NULL;
 }
@@ -839,7 +841,7 @@ static void blocks_are_cached_and_removed_on_request(void **state)
         ALLUXIO__PROTO__DATASERVER__OPEN_UFS_BLOCK_OPTIONS__INIT;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", 6 * MIB);
     cache.has_block_id = cache.has_length = cache.has_source_port = true;
     cache.block_id = (int64_t)id_block(5, 1);
@@ -864,13 +866,13 @@ static void blocks_are_cached_and_removed_on_request(void **state)
     wait_until(fake_has_block(&fixture.master, id_block(5, 0)));
     wait_until(metric_value(fixture.worker->metrics.async_ufs) == 1);
     assert_int_equal(metric_value(fixture.worker->metrics.async_requests), 1);
-    /* Somebody still reads the file: the removal waits, and then takes only what it shall. */
+    /* The file is still being read. The removal waits, then removes only the requested block. */
     held = store_get(fixture.worker->store, id_file_of_block(id_block(5, 0)));
     assert_non_null(held);
     assert_int_equal(pthread_create(&holder, NULL, put_soon, held), 0);
     removal.has_block_id = true;
     removal.block_id = (int64_t)id_block(5, 0);
-    for (int i = 0; i < 2; i++) { /* absent is OK, too */
+    for (int i = 0; i < 2; i++) { /* removing an absent block also succeeds */
         assert_int_equal(unary(&fixture, "/alluxio.grpc.block.BlockWorker/RemoveBlock",
                                &removal.base,
                                &alluxio__grpc__block__remove_block_response__descriptor),
@@ -880,17 +882,17 @@ static void blocks_are_cached_and_removed_on_request(void **state)
     assert_false(store_has_block(fixture.worker->store, id_block(5, 0)));
     assert_true(store_has_block(fixture.worker->store, id_block(5, 1)));
     wait_until(!fake_has_block(&fixture.master, id_block(5, 0)));
-    /* The master's own way. */
+    /* The master frees a block through a heartbeat reply. */
     (void)pthread_mutex_lock(&fixture.master.lock);
     fixture.master.to_free[0] = (int64_t)id_block(5, 1);
     fixture.master.to_free_count = 1;
     (void)pthread_mutex_unlock(&fixture.master.lock);
     wait_until(!fake_has_block(&fixture.master, id_block(5, 1)));
     assert_false(store_has_block(fixture.worker->store, id_block(5, 1)));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void load_tells_which_blocks_failed(void **state)
+static void load_reports_which_blocks_failed(void **state)
 {
     struct fixture fixture;
     struct fake_file *file;
@@ -903,7 +905,7 @@ static void load_tells_which_blocks_failed(void **state)
     ProtobufCMessage *message;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", MIB);
     for (int i = 0; i < 2; i++) {
         blocks[i].block_id = (int64_t)id_block(i == 0 ? 5 : 66, 0);
@@ -925,10 +927,10 @@ static void load_tells_which_blocks_failed(void **state)
     assert_int_equal(reply->block_status[0]->code, ALX_NOT_FOUND);
     assert_true(store_has_block(fixture.worker->store, id_block(5, 0)));
     arena_free(arena);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void pieces_of_many_files_are_loaded_at_once_and_failures_told(void **state)
+static void load_pieces_loads_many_files_and_reports_failures(void **state)
 {
     static const struct {
         uint64_t number, length, offset, bytes;
@@ -945,7 +947,7 @@ static void pieces_of_many_files_are_loaded_at_once_and_failures_told(void **sta
     ProtobufCMessage *message;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     (void)add_persisted(&fixture, 5, "a", 1000);
     (void)add_persisted(&fixture, 7, "large", 9 * MIB);
     for (size_t i = 0; i < 4; i++) {
@@ -978,17 +980,17 @@ static void pieces_of_many_files_are_loaded_at_once_and_failures_told(void **sta
     assert_false(store_has_block(fixture.worker->store, id_block(7, 0)));
     assert_true(store_has_block(fixture.worker->store, id_block(7, 1)));
     arena_free(arena);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_piece_of_a_large_file_waits_for_room(void **state)
+static void a_piece_of_a_large_file_waits_for_space(void **state)
 {
     struct fixture fixture;
     struct arena *arena = arena_new(MIB);
     char path[128];
 
     (void)state;
-    begin(&fixture, "6MB");
+    setup(&fixture, "6MB");
     (void)add_persisted(&fixture, 5, "0", 4 * MIB);
     (void)add_persisted(&fixture, 6, "1", 4 * MIB);
     for (unsigned i = 0; i < 2; i++) {
@@ -1013,13 +1015,13 @@ static void a_piece_of_a_large_file_waits_for_room(void **state)
     }
     assert_true(store_has_block(fixture.worker->store, id_block(6, 0)));
     arena_free(arena);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* --- Standing with the master --- */
+/* --- Interaction with the master --- */
 
-/* Nobody else gets the port while its master is away: that can listen on it again, for it sets
- * SO_REUSEADDR, too. */
+/* Reserve @port while the master is stopped. The master can listen on it again because it also sets
+ * SO_REUSEADDR. */
 static int hold_port(uint16_t port)
 {
     struct sockaddr_in address = {
@@ -1031,7 +1033,7 @@ static int hold_port(uint16_t port)
     return fd;
 }
 
-static void the_worker_registers_again_when_told_and_after_a_master_was_away(void **state)
+static void the_worker_reregisters_on_command_and_survives_a_master_outage(void **state)
 {
     struct fixture fixture;
     struct fake_file *file;
@@ -1039,7 +1041,7 @@ static void the_worker_registers_again_when_told_and_after_a_master_was_away(voi
     int before, port_fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", MIB);
     result = read_block(&fixture, file, 0, 0, MIB, false);
     check_bytes(&result, 5, MIB, 0, MIB);
@@ -1050,13 +1052,13 @@ static void the_worker_registers_again_when_told_and_after_a_master_was_away(voi
     (void)pthread_mutex_unlock(&fixture.master.lock);
     wait_until(fixture.master.registrations > before);
     assert_true(fake_has_block(&fixture.master, id_block(5, 0)));
-    /* Away: what is cached is served. */
+    /* Cached data is served while the master is unavailable. */
     log_set_level(LOG_LEVEL_OFF);
     fake_master_stop(&fixture.master);
     port_fd = hold_port(fixture.master.port);
     result = read_block(&fixture, file, 0, 0, MIB, false);
     check_bytes(&result, 5, MIB, 0, MIB);
-    /* Not cached, nobody to ask: around the cache, for the UFS is there. */
+    /* Without a master, an uncached file is read directly from the UFS, bypassing the cache. */
     struct fake_file other = *file;
     other.id = id_file(6);
     result = read_block(&fixture, &other, 0, 0, MIB, false);
@@ -1065,7 +1067,7 @@ static void the_worker_registers_again_when_told_and_after_a_master_was_away(voi
     (void)close(port_fd);
     before = fixture.master.heartbeats;
     wait_until(fixture.master.heartbeats > before + 1);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void the_cache_is_warm_and_listed_after_a_restart(void **state)
@@ -1076,7 +1078,7 @@ static void the_cache_is_warm_and_listed_after_a_restart(void **state)
     char path[PATH_MAX];
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", 3 * MIB);
     result = read_block(&fixture, file, 0, 0, 3 * MIB, false);
     check_bytes(&result, 5, 3 * MIB, 0, 3 * MIB);
@@ -1088,11 +1090,11 @@ static void the_cache_is_warm_and_listed_after_a_restart(void **state)
     assert_true(fake_has_block(&fixture.master, id_block(5, 0)));
     result = read_block(&fixture, file, 0, 0, 3 * MIB, false);
     check_bytes(&result, 5, 3 * MIB, 0, 3 * MIB);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* Of file 5. The worker is stopped. */
-static void leave_unfinished(struct fixture *fixture, char out_path[PATH_MAX])
+/* Create an orphaned staging file for file 5. The worker must be stopped. */
+static void create_orphan(struct fixture *fixture, char out_path[PATH_MAX])
 {
     int fd;
 
@@ -1103,31 +1105,31 @@ static void leave_unfinished(struct fixture *fixture, char out_path[PATH_MAX])
     assert_int_equal(close(fd), 0);
 }
 
-/* It may be the only copy, and only the master knows whether the file still wants it. */
-static void what_a_dead_writer_left_waits_for_the_answer_of_the_master(void **state)
+/* The orphan may be the only copy, and only the master knows whether it is still needed. */
+static void an_orphan_is_kept_until_the_master_replies(void **state)
 {
     struct fixture fixture;
     char path[PATH_MAX];
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     stop_worker(&fixture);
-    leave_unfinished(&fixture, path);
+    create_orphan(&fixture, path);
     fixture.master.refuse_infos = ALX_DEADLINE_EXCEEDED;
     start_worker(&fixture);
     wait_until(fixture.master.info_lookups > 0);
     stop_worker(&fixture);
     assert_int_equal(access(path, F_OK), 0);
-    fixture.master.refuse_infos = ALX_OK; /* it was removed */
+    fixture.master.refuse_infos = ALX_OK; /* the master now reports the file as removed */
     start_worker(&fixture);
     wait_until(access(path, F_OK) != 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static _Atomic int completions;
-static _Atomic int64_t completed_by; /* the first call's operation */
+static _Atomic int64_t completed_by; /* operation id of the first call */
 
-/* The answer to the first call gets lost. */
+/* Serve CommitFile, simulating a lost reply to the first call. */
 static void on_complete(void *service, struct rpc_call *call, struct rpc_bytes bytes)
 {
     Alluxd__Posix__CommitFilePRequest *request =
@@ -1145,7 +1147,7 @@ static void on_complete(void *service, struct rpc_call *call, struct rpc_bytes b
     rpc_call_reply_bytes(call, (struct rpc_bytes){.data = (const uint8_t *)""});
 }
 
-/* Everything has its place already. */
+/* Report every file as already being at its final path. */
 static void on_file_path(void *service, struct rpc_call *call, struct rpc_bytes bytes)
 {
     Alluxio__Grpc__File__GetFilePathPResponse reply =
@@ -1163,28 +1165,28 @@ static const struct rpc_method completing[] = {
     {.path = NULL},
 };
 
-static void begin_completing(struct fixture *fixture)
+static void setup_with_commits(struct fixture *fixture)
 {
     completions = 0;
     fake_more_methods = completing;
-    begin(fixture, "64MB");
+    setup(fixture, "64MB");
     fake_more_methods = NULL;
 }
 
-static void what_a_dead_writer_left_stays_when_the_answer_is_lost(void **state)
+static void an_orphan_commit_is_retried_after_a_lost_reply(void **state)
 {
     struct fixture fixture;
     char path[PATH_MAX];
 
     (void)state;
-    begin_completing(&fixture);
+    setup_with_commits(&fixture);
     (void)fake_add_file(&fixture.master, 5, 0, BLOCK_BYTES);
     stop_worker(&fixture);
-    leave_unfinished(&fixture, path);
+    create_orphan(&fixture, path);
     start_worker(&fixture);
     wait_until(fake_has_block(&fixture.master, id_block(5, 0)));
     assert_int_equal(completions, 2);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void a_flipped_byte_in_the_cache_is_fetched_again(void **state)
@@ -1196,7 +1198,7 @@ static void a_flipped_byte_in_the_cache_is_fetched_again(void **state)
     int fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", 3 * MIB);
     result = read_block(&fixture, file, 0, 0, 3 * MIB, false);
     check_bytes(&result, 5, 3 * MIB, 0, 3 * MIB);
@@ -1210,7 +1212,8 @@ static void a_flipped_byte_in_the_cache_is_fetched_again(void **state)
     result = read_block(&fixture, file, 0, 0, 3 * MIB, false);
     check_bytes(&result, 5, 3 * MIB, 0, 3 * MIB);
     assert_true(metric_value(metric_counter("Worker.PagesCorrupted", "")) >= 1);
-    /* And with nobody reading it, once the property says so. Programs may have the file open. */
+    /* Once enabled, the scrub repairs a page without any read. Applications may have the file
+     * open. */
     fd = open(path, O_RDONLY);
     assert_int_equal(pread(fd, &before, 1, 2 * MIB), 1);
     flip_bit(path, 2 * MIB);
@@ -1218,11 +1221,11 @@ static void a_flipped_byte_in_the_cache_is_fetched_again(void **state)
                        CONF_SOURCE_RUNTIME, TEST_ERR));
     wait_until(pread(fd, &now, 1, 2 * MIB) == 1 && now == before);
     (void)close(fd);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* It keeps what it gets, and tells others that it has it. */
-static void another_worker_gets_no_damaged_page(void **state)
+/* The other worker would cache the corrupt page and advertise it. */
+static void corrupt_pages_are_not_sent_to_other_workers(void **state)
 {
     struct fixture fixture;
     struct fake_file *files[2];
@@ -1233,7 +1236,7 @@ static void another_worker_gets_no_damaged_page(void **state)
     char path[PATH_MAX];
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     files[0] = add_persisted(&fixture, 5, "a", 7 * MIB);
     files[0]->block_size_bytes = 8 * MIB;
     result = read_block(&fixture, files[0], 0, 0, 7 * MIB, false);
@@ -1246,7 +1249,7 @@ static void another_worker_gets_no_damaged_page(void **state)
     stream = open_write(&fixture);
     send_command(stream, &command);
     send_chunk(stream, data, MIB);
-    assert_int_equal(finish(stream), ALX_OK);
+    assert_int_equal(finish_stream(stream), ALX_OK);
     result = read_as(&fixture, files[1], 0, 100, MIB - 100, false, true);
     check_bytes(&result, 3, MIB, 100, MIB - 100);
     log_set_level(LOG_LEVEL_OFF);
@@ -1256,16 +1259,16 @@ static void another_worker_gets_no_damaged_page(void **state)
         flip_bit(path, i == 0 ? 2 * MIB + 5 : 5);
     }
     result = read_as(&fixture, files[0], 0, 100, 7 * MIB - 100, false, true);
-    check_bytes(&result, 5, 7 * MIB, 100, 7 * MIB - 100); /* the store has it */
+    check_bytes(&result, 5, 7 * MIB, 100, 7 * MIB - 100); /* refetched from the UFS */
     result = read_as(&fixture, files[1], 0, 100, MIB - 100, false, true);
     assert_int_equal(result.code, ALX_NOT_FOUND);
     assert_int_equal(result.bytes, 0);
     free(result.data);
     free(data);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_worker_that_is_to_go_takes_no_writes(void **state)
+static void a_leaving_worker_rejects_writes(void **state)
 {
     struct fixture fixture;
     Alluxd__Worker__SetLeavingRequest request = ALLUXD__WORKER__SET_LEAVING_REQUEST__INIT;
@@ -1274,7 +1277,7 @@ static void a_worker_that_is_to_go_takes_no_writes(void **state)
     uint8_t byte = 1;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     fake_add_file(&fixture.master, 3, 1, BLOCK_BYTES)->completed = false;
     request.has_leaving = true;
     for (int leaving = 1; leaving >= 0; leaving--) {
@@ -1286,19 +1289,19 @@ static void a_worker_that_is_to_go_takes_no_writes(void **state)
         stream = open_write(&fixture);
         send_command(stream, &command);
         send_chunk(stream, &byte, 1);
-        assert_int_equal(finish(stream), leaving ? ALX_UNAVAILABLE : ALX_OK);
+        assert_int_equal(finish_stream(stream), leaving ? ALX_UNAVAILABLE : ALX_OK);
     }
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_replica_of_what_may_go_elsewhere_is_kept(void **state)
+static void take_replica_caches_the_block(void **state)
 {
     struct fixture fixture;
     Alluxd__Worker__TakeReplicaRequest request = ALLUXD__WORKER__TAKE_REPLICA_REQUEST__INIT;
     int64_t id;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     (void)add_persisted(&fixture, 5, "a", MIB);
     request.has_block_id = request.has_unpersisted = true;
     for (request.unpersisted = 0; request.unpersisted <= 1; request.unpersisted++) {
@@ -1307,7 +1310,7 @@ static void a_replica_of_what_may_go_elsewhere_is_kept(void **state)
                                &alluxd__worker__take_replica_response__descriptor),
                          ALX_OK);
         assert_true(store_has_block(fixture.worker->store, id_block(5, 0)));
-        if (!request.unpersisted) { /* else the master soon says that it is saved */
+        if (!request.unpersisted) { /* otherwise the master soon reports it as persisted */
             assert_int_equal(store_list_unpersisted(fixture.worker->store, &id, 1), 0);
         }
     }
@@ -1315,7 +1318,7 @@ static void a_replica_of_what_may_go_elsewhere_is_kept(void **state)
     assert_int_equal(unary(&fixture, "/alluxd.worker.WorkerControl/TakeReplica", &request.base,
                            &alluxd__worker__take_replica_response__descriptor),
                      ALX_ABORTED);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 #define ODD_BYTES 1500000 /* two pages */
@@ -1333,7 +1336,7 @@ static void a_cached_file_is_persisted_for_the_master(void **state)
     int fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     fake_add_file(&fixture.master, 3, 2 * MIB, BLOCK_BYTES)->completed = false;
     fill_pattern(data, 2 * MIB, 3);
     command.has_pin_on_create = command.pin_on_create = true;
@@ -1341,7 +1344,7 @@ static void a_cached_file_is_persisted_for_the_master(void **state)
     send_command(stream, &command);
     send_chunk(stream, data, MIB);
     send_chunk(stream, data + MIB, MIB);
-    assert_int_equal(finish(stream), ALX_OK);
+    assert_int_equal(finish_stream(stream), ALX_OK);
     request.has_file_id = request.has_mount_id = request.has_length = true;
     request.has_block_size = request.has_mode = true;
     request.file_id = (int64_t)id_file(3);
@@ -1369,7 +1372,7 @@ static void a_cached_file_is_persisted_for_the_master(void **state)
     assert_int_equal(unary(&fixture, "/alluxd.worker.WorkerControl/PersistFile", &request.base,
                            &alluxd__worker__persist_file_response__descriptor),
                      ALX_NOT_FOUND);
-    /* What was damaged in the cache meanwhile does not become the truth. */
+    /* Data that was corrupted in the cache is not persisted. */
     log_set_level(LOG_LEVEL_OFF);
     request.file_id = (int64_t)id_file(3);
     request.ufs_path = (char *)"/.alluxio_tmp.3";
@@ -1380,14 +1383,14 @@ static void a_cached_file_is_persisted_for_the_master(void **state)
                                &alluxd__worker__persist_file_response__descriptor),
                          i == 0 ? ALX_UNAVAILABLE : ALX_NOT_FOUND);
     }
-    /* Nor of a file whose pages do not fit into a MiB. */
+    /* The same holds for a file whose page size does not divide 1 MiB. */
     fake_add_file(&fixture.master, 4, ODD_BYTES, ODD_BYTES)->completed = false;
     command = block_command(id_block(4, 0));
     stream = open_write(&fixture);
     send_command(stream, &command);
     send_chunk(stream, data, MIB);
     send_chunk(stream, data + MIB, ODD_BYTES - MIB);
-    assert_int_equal(finish(stream), ALX_OK);
+    assert_int_equal(finish_stream(stream), ALX_OK);
     request.file_id = (int64_t)id_file(4);
     request.length = request.block_size = ODD_BYTES;
     assert_true(find_cache_file(store_tiers(fixture.worker->store)->dirs[0]->root, 4, "", path));
@@ -1398,10 +1401,10 @@ static void a_cached_file_is_persisted_for_the_master(void **state)
     arena_free(arena);
     free(data);
     free(got);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* --- Leases --- */
+/* --- Cache handles --- */
 
 static int cache_handle_connect(struct fixture *fixture)
 {
@@ -1414,16 +1417,17 @@ static int cache_handle_connect(struct fixture *fixture)
     return fd;
 }
 
-struct leased {
+struct handle {
     struct cache_handle_reply reply;
     int fds[CACHE_HANDLE_FDS_MAX];
     char text[CACHE_HANDLE_TEXT_MAX_BYTES + 1];
 };
 
-static struct leased ask(int socket_fd, struct cache_handle_request request, const char *path)
+static struct handle send_request(int socket_fd, struct cache_handle_request request,
+                                  const char *path)
 {
     uint8_t packet[CACHE_HANDLE_PACKET_MAX_BYTES];
-    struct leased leased = {.fds = {-1, -1}};
+    struct handle handle = {.fds = {-1, -1}};
     size_t bytes, fd_count;
 
     request.magic = CACHE_HANDLE_MAGIC;
@@ -1434,16 +1438,16 @@ static struct leased ask(int socket_fd, struct cache_handle_request request, con
     }
     assert_ok(cache_handle_send(socket_fd, packet, sizeof(request) + request.path_bytes, NULL, 0,
                                 TEST_ERR));
-    assert_ok(cache_handle_recv(socket_fd, packet, sizeof(packet), &bytes, leased.fds, &fd_count,
+    assert_ok(cache_handle_recv(socket_fd, packet, sizeof(packet), &bytes, handle.fds, &fd_count,
                                 TEST_ERR));
-    memcpy(&leased.reply, packet, sizeof(leased.reply));
-    assert_int_equal(leased.reply.magic, CACHE_HANDLE_MAGIC);
-    assert_int_equal(leased.reply.fd_count, fd_count);
-    memcpy(leased.text, packet + sizeof(leased.reply), leased.reply.message_bytes);
-    return leased;
+    memcpy(&handle.reply, packet, sizeof(handle.reply));
+    assert_int_equal(handle.reply.magic, CACHE_HANDLE_MAGIC);
+    assert_int_equal(handle.reply.fd_count, fd_count);
+    memcpy(handle.text, packet + sizeof(handle.reply), handle.reply.message_bytes);
+    return handle;
 }
 
-static struct leased cache_handle_open(int socket_fd, const struct fake_file *file)
+static struct handle cache_handle_open(int socket_fd, const struct fake_file *file)
 {
     struct cache_handle_request request = {
         .op = CACHE_HANDLE_OPEN,
@@ -1453,7 +1457,7 @@ static struct leased cache_handle_open(int socket_fd, const struct fake_file *fi
         .mount_id = 1,
     };
 
-    return ask(socket_fd, request, file->persisted ? file->ufs_path : NULL);
+    return send_request(socket_fd, request, file->persisted ? file->ufs_path : NULL);
 }
 
 static void check_fd(int fd, uint64_t seed, size_t whole, size_t offset, size_t bytes)
@@ -1467,17 +1471,17 @@ static void check_fd(int fd, uint64_t seed, size_t whole, size_t offset, size_t 
     free(got);
 }
 
-/* Its first byte cannot be read, as on a dead disk. */
-static void clients_learn_what_leaves_the_cache(void **state)
+/* Clients see removals from the cache in the shared departure counters. */
+static void clients_see_files_leave_the_cache(void **state)
 {
     struct fixture fixture;
     struct departures *departures;
-    struct leased leased;
+    struct handle handle;
     uint32_t before[2];
     int socket_fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     for (uint64_t i = 0; i < 2; i++) {
         struct fake_file *file = add_persisted(&fixture, 7 + i, i == 0 ? "a" : "b", MIB);
         struct read_result result = read_block(&fixture, file, 0, 0, MIB, false);
@@ -1485,9 +1489,10 @@ static void clients_learn_what_leaves_the_cache(void **state)
         check_bytes(&result, 7 + (unsigned)i, MIB, 0, MIB);
     }
     socket_fd = cache_handle_connect(&fixture);
-    leased = ask(socket_fd, (struct cache_handle_request){.op = CACHE_HANDLE_DEPARTURES}, NULL);
-    assert_int_equal(leased.reply.code, ALX_OK);
-    assert_ok(departures_map(leased.fds[0], &departures, TEST_ERR));
+    handle =
+        send_request(socket_fd, (struct cache_handle_request){.op = CACHE_HANDLE_DEPARTURES}, NULL);
+    assert_int_equal(handle.reply.code, ALX_OK);
+    assert_ok(departures_map(handle.fds[0], &departures, TEST_ERR));
     before[0] = departures_count(departures, id_file(7));
     before[1] = departures_count(departures, id_file(8));
     assert_ok(store_remove_block(fixture.worker->store, id_block(7, 0), NULL, TEST_ERR));
@@ -1496,12 +1501,12 @@ static void clients_learn_what_leaves_the_cache(void **state)
     store_free_all(fixture.worker->store);
     assert_int_not_equal(departures_count(departures, id_file(8)), before[1]);
     departures_free(departures);
-    (void)close(leased.fds[0]);
+    (void)close(handle.fds[0]);
     (void)close(socket_fd);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void what_a_dead_disk_had_comes_from_the_ufs(void **state)
+static void reads_fall_back_to_the_ufs_when_a_disk_fails(void **state)
 {
     struct fixture fixture;
     struct fake_file *file;
@@ -1511,7 +1516,7 @@ static void what_a_dead_disk_had_comes_from_the_ufs(void **state)
     int fd, broken, socket_fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     log_set_level(LOG_LEVEL_OFF);
     file = add_persisted(&fixture, 7, "dead", 3 * MIB);
     result = read_block(&fixture, file, 0, 0, 3 * MIB, false);
@@ -1526,47 +1531,47 @@ static void what_a_dead_disk_had_comes_from_the_ufs(void **state)
     result = read_block(&fixture, file, 0, 0, 3 * MIB, false);
     check_bytes(&result, 7, 3 * MIB, 0, 3 * MIB);
     assert_true(store_dir_lost(fixture.worker->store, store_tiers(fixture.worker->store)->dirs[0]));
-    socket_fd = cache_handle_connect(&fixture); /* who has a descriptor of it hears that */
-    assert_int_equal(ask(socket_fd, read_again, "0000000000000007").reply.flags,
+    socket_fd = cache_handle_connect(&fixture); /* a descriptor's holder is notified */
+    assert_int_equal(send_request(socket_fd, read_again, "0000000000000007").reply.flags,
                      CACHE_HANDLE_BROKEN);
     (void)close(socket_fd);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void a_small_file_comes_complete_with_its_first_handle(void **state)
 {
     struct fixture fixture;
     struct fake_file *file;
-    struct leased leased;
+    struct handle handle;
     int socket_fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", 110 * 1024);
     socket_fd = cache_handle_connect(&fixture);
     for (int i = 0; i < 3; i++) {
-        leased = cache_handle_open(socket_fd, file);
-        assert_int_equal(leased.reply.code, ALX_OK);
-        assert_int_equal(leased.reply.flags, CACHE_HANDLE_COMPLETE);
-        assert_int_equal(leased.reply.fd_count, 1);
-        check_fd(leased.fds[0], 5, 110 * 1024, 0, 110 * 1024);
-        assert_int_equal(write(leased.fds[0], "x", 1), -1);
-        (void)close(leased.fds[0]);
+        handle = cache_handle_open(socket_fd, file);
+        assert_int_equal(handle.reply.code, ALX_OK);
+        assert_int_equal(handle.reply.flags, CACHE_HANDLE_COMPLETE);
+        assert_int_equal(handle.reply.fd_count, 1);
+        check_fd(handle.fds[0], 5, 110 * 1024, 0, 110 * 1024);
+        assert_int_equal(write(handle.fds[0], "x", 1), -1);
+        (void)close(handle.fds[0]);
         struct cache_handle_request request = {.op = CACHE_HANDLE_CLOSE,
-                                               .cache_handle_id = leased.reply.cache_handle_id};
-        leased = ask(socket_fd, request, NULL);
-        assert_int_equal(leased.reply.code, ALX_OK);
-        leased = ask(socket_fd, request, NULL);
-        assert_int_equal(leased.reply.code, ALX_FAILED_PRECONDITION);
+                                               .cache_handle_id = handle.reply.cache_handle_id};
+        handle = send_request(socket_fd, request, NULL);
+        assert_int_equal(handle.reply.code, ALX_OK);
+        handle = send_request(socket_fd, request, NULL);
+        assert_int_equal(handle.reply.code, ALX_FAILED_PRECONDITION);
     }
     wait_until(fake_has_block(&fixture.master, id_block(5, 0)));
     assert_int_equal(metric_value(fixture.worker->metrics.handles_now), 0);
     (void)close(socket_fd);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static struct leased ask_many(int socket_fd, enum cache_handle_op op,
-                              struct fake_file *const *files, size_t count)
+static struct handle send_batch(int socket_fd, enum cache_handle_op op,
+                                struct fake_file *const *files, size_t count)
 {
     char text[4096] = "";
     size_t used = 0;
@@ -1579,47 +1584,47 @@ static struct leased ask_many(int socket_fd, enum cache_handle_op op,
                                                  .block_size_bytes = BLOCK_BYTES,
                                                  .ufs_path = files[i]->ufs_path}));
     }
-    return ask(socket_fd, (struct cache_handle_request){.op = op, .mount_id = 1}, text);
+    return send_request(socket_fd, (struct cache_handle_request){.op = op, .mount_id = 1}, text);
 }
 
-/* For a reader who is still to come: larger files whole, and none for which something had to go. */
-static void files_are_fetched_ahead_while_there_is_room_to_spare(void **state)
+/* Prefetch fetches even larger files whole, but skips any file that would require an eviction. */
+static void files_are_prefetched_only_into_free_space(void **state)
 {
     const struct cache_handle_request bad = {.op = CACHE_HANDLE_PREFETCH, .mount_id = 1};
     struct fixture fixture;
     struct fake_file *files[4];
-    struct leased leased;
-    int64_t foreseen;
+    struct handle handle;
+    int64_t prefetched;
     int socket_fd;
 
     (void)state;
-    begin(&fixture, "128MB");
-    foreseen = metric_value(fixture.worker->metrics.handles_prefetched);
+    setup(&fixture, "128MB");
+    prefetched = metric_value(fixture.worker->metrics.handles_prefetched);
     socket_fd = cache_handle_connect(&fixture);
     files[0] = add_persisted(&fixture, 4, "gone", 1000);
     files[1] = add_persisted(&fixture, 7, "line\nfeed", 1000);
     files[2] = add_persisted(&fixture, 5, "a", 5 * MIB + 7);
     files[3] = add_persisted(&fixture, 6, "b", 12 * MIB);
     assert_int_equal(unlink(files[0]->ufs_path), 0);
-    assert_int_equal(ask_many(socket_fd, CACHE_HANDLE_PREFETCH, files, 3).reply.code, ALX_OK);
-    assert_int_equal(ask_many(socket_fd, CACHE_HANDLE_PREFETCH, files + 3, 1).reply.code,
+    assert_int_equal(send_batch(socket_fd, CACHE_HANDLE_PREFETCH, files, 3).reply.code, ALX_OK);
+    assert_int_equal(send_batch(socket_fd, CACHE_HANDLE_PREFETCH, files + 3, 1).reply.code,
                      ALX_RESOURCE_EXHAUSTED);
     assert_int_equal(store_tier_usage(fixture.worker->store, 0).used_bytes, 5 * MIB + 7 + 1000);
     assert_int_equal(metric_value(fixture.worker->metrics.handles_now), 0);
     for (int i = 0; i < 2; i++) {
-        leased = cache_handle_open(socket_fd, files[2]);
-        assert_int_equal(leased.reply.flags, CACHE_HANDLE_COMPLETE);
-        check_fd(leased.fds[0], 5, 5 * MIB + 7, 0, 5 * MIB + 7);
-        (void)close(leased.fds[0]);
+        handle = cache_handle_open(socket_fd, files[2]);
+        assert_int_equal(handle.reply.flags, CACHE_HANDLE_COMPLETE);
+        check_fd(handle.fds[0], 5, 5 * MIB + 7, 0, 5 * MIB + 7);
+        (void)close(handle.fds[0]);
     }
-    assert_int_equal(ask(socket_fd, bad, "no file").reply.code, ALX_INVALID_ARGUMENT);
-    assert_int_equal(metric_value(fixture.worker->metrics.handles_prefetched), foreseen + 1);
+    assert_int_equal(send_request(socket_fd, bad, "no file").reply.code, ALX_INVALID_ARGUMENT);
+    assert_int_equal(metric_value(fixture.worker->metrics.handles_prefetched), prefetched + 1);
     (void)close(socket_fd);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* No store is asked for it. What an earlier life has left is checked first. */
-static void many_cached_files_are_leased_and_given_back_at_once(void **state)
+/* The UFS is not contacted. Files cached before a restart are verified first. */
+static void handles_are_opened_and_closed_in_batches(void **state)
 {
     struct cache_handle_request close_all = {.op = CACHE_HANDLE_CLOSE};
     struct fixture fixture;
@@ -1629,46 +1634,47 @@ static void many_cached_files_are_leased_and_given_back_at_once(void **state)
     int socket_fd;
 
     (void)state;
-    begin(&fixture, "128MB");
+    setup(&fixture, "128MB");
     socket_fd = cache_handle_connect(&fixture);
     files[0] = add_persisted(&fixture, 4, "a", 1000);
     files[1] = add_persisted(&fixture, 5, "uncached", 1000);
     files[2] = add_persisted(&fixture, 6, "b", 2 * MIB + 7);
     files[3] = &none;
-    assert_int_equal(ask_many(socket_fd, CACHE_HANDLE_PREFETCH, files, 1).reply.code, ALX_OK);
-    assert_int_equal(ask_many(socket_fd, CACHE_HANDLE_PREFETCH, files + 2, 1).reply.code, ALX_OK);
-    for (int life = 0; life < 2; life++) {
-        struct leased leased = ask_many(socket_fd, CACHE_HANDLE_OPEN_MANY, files, 4);
+    assert_int_equal(send_batch(socket_fd, CACHE_HANDLE_PREFETCH, files, 1).reply.code, ALX_OK);
+    assert_int_equal(send_batch(socket_fd, CACHE_HANDLE_PREFETCH, files + 2, 1).reply.code, ALX_OK);
+    for (int run = 0; run < 2; run++) {
+        struct handle handle = send_batch(socket_fd, CACHE_HANDLE_OPEN_MANY, files, 4);
 
-        assert_int_equal(leased.reply.fd_count, 2);
+        assert_int_equal(handle.reply.fd_count, 2);
         for (size_t i = 0; i < 4; i++) {
-            assert_true(cache_handle_get_id(leased.text + 2 * i * CACHE_HANDLE_ID_DIGITS, &ids[i]));
+            assert_true(cache_handle_get_id(handle.text + 2 * i * CACHE_HANDLE_ID_DIGITS, &ids[i]));
             assert_int_equal(ids[i] != 0, i % 2 == 0);
         }
-        check_fd(leased.fds[0], 4, 1000, 0, 1000);
-        check_fd(leased.fds[1], 6, 2 * MIB + 7, 0, 2 * MIB + 7);
-        (void)close(leased.fds[0]);
-        (void)close(leased.fds[1]);
+        check_fd(handle.fds[0], 4, 1000, 0, 1000);
+        check_fd(handle.fds[1], 6, 2 * MIB + 7, 0, 2 * MIB + 7);
+        (void)close(handle.fds[0]);
+        (void)close(handle.fds[1]);
         assert_int_equal(metric_value(fixture.worker->metrics.handles_now), 2);
         close_all.cache_handle_id = ids[0];
         cache_handle_put_id(more, ids[2]);
-        assert_int_equal(ask(socket_fd, close_all, more).reply.code, ALX_OK);
+        assert_int_equal(send_request(socket_fd, close_all, more).reply.code, ALX_OK);
         assert_int_equal(metric_value(fixture.worker->metrics.handles_now), 0);
         (void)close(socket_fd);
         stop_worker(&fixture);
         start_worker(&fixture);
         socket_fd = cache_handle_connect(&fixture);
     }
-    assert_int_equal(
-        ask(socket_fd, (struct cache_handle_request){.op = CACHE_HANDLE_OPEN_MANY}, "no file")
-            .reply.code,
-        ALX_INVALID_ARGUMENT);
+    assert_int_equal(send_request(socket_fd,
+                                  (struct cache_handle_request){.op = CACHE_HANDLE_OPEN_MANY},
+                                  "no file")
+                         .reply.code,
+                     ALX_INVALID_ARGUMENT);
     (void)close(socket_fd);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* However much room there is: it would ask the UFS for what is in a cache already. */
-static void what_another_worker_has_is_not_fetched_from_the_ufs(void **state)
+/* Even with free space, since that would read data from the UFS that is already cached. */
+static void a_file_cached_elsewhere_is_not_fetched_from_the_ufs(void **state)
 {
     struct cache_handle_request open = {.op = CACHE_HANDLE_OPEN,
                                         .block_size_bytes = BLOCK_BYTES,
@@ -1676,62 +1682,62 @@ static void what_another_worker_has_is_not_fetched_from_the_ufs(void **state)
                                         .flags = CACHE_HANDLE_ELSEWHERE};
     struct fixture fixture;
     struct fake_file *file;
-    struct leased leased;
+    struct handle handle;
     int socket_fd;
 
     (void)state;
-    begin(&fixture, "128MB");
+    setup(&fixture, "128MB");
     socket_fd = cache_handle_connect(&fixture);
     file = add_persisted(&fixture, 5, "a", 1000);
     open.file_id = file->id;
     open.length_bytes = file->length_bytes;
-    leased = ask(socket_fd, open, file->ufs_path);
-    assert_int_equal(leased.reply.code, ALX_NOT_FOUND);
+    handle = send_request(socket_fd, open, file->ufs_path);
+    assert_int_equal(handle.reply.code, ALX_NOT_FOUND);
     assert_int_equal(store_tier_usage(fixture.worker->store, 0).used_bytes, 0);
     (void)close(socket_fd);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_large_file_is_leased_in_part_and_fetched_as_it_is_read(void **state)
+static void a_large_file_gets_a_partial_handle_and_is_fetched_on_demand(void **state)
 {
     struct fixture fixture;
     struct fake_file *file;
-    struct leased leased, fetched;
+    struct handle handle, fetched;
     struct cache_handle_request fetch = {.op = CACHE_HANDLE_FETCH};
     uint8_t map[4];
     size_t length = 20 * MIB + 7;
     int socket_fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", length);
     socket_fd = cache_handle_connect(&fixture);
-    leased = cache_handle_open(socket_fd, file);
-    assert_int_equal(leased.reply.code, ALX_OK);
-    assert_int_equal(leased.reply.fd_count, 2);
-    assert_int_equal(leased.reply.page_bytes, MIB);
-    fetch.cache_handle_id = leased.reply.cache_handle_id;
+    handle = cache_handle_open(socket_fd, file);
+    assert_int_equal(handle.reply.code, ALX_OK);
+    assert_int_equal(handle.reply.fd_count, 2);
+    assert_int_equal(handle.reply.page_bytes, MIB);
+    fetch.cache_handle_id = handle.reply.cache_handle_id;
     fetch.offset_bytes = 5 * MIB + 3;
     fetch.length_bytes = 2 * MIB;
-    fetched = ask(socket_fd, fetch, NULL);
+    fetched = send_request(socket_fd, fetch, NULL);
     assert_int_equal(fetched.reply.code, ALX_OK);
     assert_int_equal(fetched.reply.flags, 0);
-    assert_int_equal(pread(leased.fds[1], map, 3, 0), 3);
+    assert_int_equal(pread(handle.fds[1], map, 3, 0), 3);
     assert_true(cache_handle_map_has_range(map, MIB, 5 * MIB + 3, 2 * MIB));
-    check_fd(leased.fds[0], 5, length, 5 * MIB + 3, 2 * MIB);
+    check_fd(handle.fds[0], 5, length, 5 * MIB + 3, 2 * MIB);
     fetch.offset_bytes = 0;
     fetch.length_bytes = length;
-    fetched = ask(socket_fd, fetch, NULL);
+    fetched = send_request(socket_fd, fetch, NULL);
     assert_int_equal(fetched.reply.code, ALX_OK);
     assert_int_equal(fetched.reply.flags, CACHE_HANDLE_COMPLETE);
-    check_fd(leased.fds[0], 5, length, 0, length);
-    /* The connection's end ends its leases. */
+    check_fd(handle.fds[0], 5, length, 0, length);
+    /* Closing the connection releases its cache handles. */
     assert_int_equal(metric_value(fixture.worker->metrics.handles_now), 1);
     (void)close(socket_fd);
     wait_until(metric_value(fixture.worker->metrics.handles_now) == 0);
-    (void)close(leased.fds[0]);
-    (void)close(leased.fds[1]);
-    end(&fixture);
+    (void)close(handle.fds[0]);
+    (void)close(handle.fds[1]);
+    teardown(&fixture);
 }
 
 static uint64_t content_hash(struct fixture *fixture, const char *path)
@@ -1745,7 +1751,7 @@ static uint64_t content_hash(struct fixture *fixture, const char *path)
     return hash_bytes(status.content_hash, strlen(status.content_hash));
 }
 
-static void a_path_is_not_cached_for_the_file_that_had_it_before(void **state)
+static void a_reused_ufs_path_is_not_cached_under_the_old_file_id(void **state)
 {
     struct fixture fixture;
     struct cache_handle_request open_old = {.op = CACHE_HANDLE_OPEN,
@@ -1755,18 +1761,18 @@ static void a_path_is_not_cached_for_the_file_that_had_it_before(void **state)
                                             .mount_id = 1};
     struct cache_handle_request fetch = {.op = CACHE_HANDLE_FETCH, .length_bytes = MIB};
     struct fake_file *file;
-    struct leased leased, fetched;
+    struct handle handle, fetched;
     char before[128], after[128];
     int socket_fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     socket_fd = cache_handle_connect(&fixture);
     file = add_persisted(&fixture, 5, "a", 3 * MIB);
     open_old.content_hash = content_hash(&fixture, "/a");
-    leased = ask(socket_fd, open_old, file->ufs_path);
-    assert_int_equal(leased.reply.code, ALX_OK);
-    /* Renamed, and another of the same length made in its place, before the first byte is read. */
+    handle = send_request(socket_fd, open_old, file->ufs_path);
+    assert_int_equal(handle.reply.code, ALX_OK);
+    /* Before the first read, rename the file and create another of the same length at its path. */
     (void)snprintf(before, sizeof(before), "%s/a", fixture.ufs);
     (void)snprintf(after, sizeof(after), "%s/b", fixture.ufs);
     assert_int_equal(rename(before, after), 0);
@@ -1774,29 +1780,29 @@ static void a_path_is_not_cached_for_the_file_that_had_it_before(void **state)
     (void)pthread_mutex_lock(&fixture.master.lock);
     (void)snprintf(file->ufs_path, sizeof(file->ufs_path), "%s", after);
     (void)pthread_mutex_unlock(&fixture.master.lock);
-    fetch.cache_handle_id = leased.reply.cache_handle_id;
-    fetched = ask(socket_fd, fetch, NULL);
+    fetch.cache_handle_id = handle.reply.cache_handle_id;
+    fetched = send_request(socket_fd, fetch, NULL);
     assert_int_equal(fetched.reply.code, ALX_ABORTED);
-    (void)close(leased.fds[0]);
-    (void)close(leased.fds[1]);
-    assert_int_equal(ask(socket_fd, open_old, before).reply.code, ALX_ABORTED);
-    /* While the UFS file is the one that is meant, the master is not asked. */
+    (void)close(handle.fds[0]);
+    (void)close(handle.fds[1]);
+    assert_int_equal(send_request(socket_fd, open_old, before).reply.code, ALX_ABORTED);
+    /* The master is not contacted as long as the UFS file is the expected version. */
     int lookups = fixture.master.info_lookups;
     open_old.content_hash = content_hash(&fixture, "/b");
-    leased = ask(socket_fd, open_old, after);
-    assert_int_equal(leased.reply.code, ALX_OK);
-    fetch.cache_handle_id = leased.reply.cache_handle_id;
-    fetched = ask(socket_fd, fetch, NULL);
+    handle = send_request(socket_fd, open_old, after);
+    assert_int_equal(handle.reply.code, ALX_OK);
+    fetch.cache_handle_id = handle.reply.cache_handle_id;
+    fetched = send_request(socket_fd, fetch, NULL);
     assert_int_equal(fetched.reply.code, ALX_OK);
-    check_fd(leased.fds[0], 5, 3 * MIB, 0, MIB);
+    check_fd(handle.fds[0], 5, 3 * MIB, 0, MIB);
     assert_int_equal(fixture.master.info_lookups, lookups);
-    (void)close(leased.fds[0]);
-    (void)close(leased.fds[1]);
+    (void)close(handle.fds[0]);
+    (void)close(handle.fds[1]);
     (void)close(socket_fd);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void who_wants_to_outlive_a_file_gets_that_of_the_store(void **state)
+static void the_hold_flag_also_returns_a_ufs_descriptor(void **state)
 {
     struct fixture fixture;
     struct cache_handle_request open_file = {.op = CACHE_HANDLE_OPEN,
@@ -1806,30 +1812,30 @@ static void who_wants_to_outlive_a_file_gets_that_of_the_store(void **state)
                                              .mount_id = 1,
                                              .flags = CACHE_HANDLE_HOLD};
     struct fake_file *file;
-    struct leased leased;
+    struct handle handle;
     char path[128];
     int socket_fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     socket_fd = cache_handle_connect(&fixture);
     file = add_persisted(&fixture, 5, "a", 3 * MIB);
     (void)snprintf(path, sizeof(path), "%s/a", fixture.ufs);
-    leased = ask(socket_fd, open_file, file->ufs_path); /* nobody says which version is meant */
-    assert_int_equal(leased.reply.fd_count, 2);
-    (void)close(leased.fds[0]);
-    (void)close(leased.fds[1]);
+    handle = send_request(socket_fd, open_file, file->ufs_path); /* no version is specified */
+    assert_int_equal(handle.reply.fd_count, 2);
+    (void)close(handle.fds[0]);
+    (void)close(handle.fds[1]);
     open_file.content_hash = content_hash(&fixture, "/a");
-    leased = ask(socket_fd, open_file, file->ufs_path);
-    assert_int_equal(leased.reply.fd_count, 3);
+    handle = send_request(socket_fd, open_file, file->ufs_path);
+    assert_int_equal(handle.reply.fd_count, 3);
     assert_int_equal(unlink(path), 0);
-    check_fd(leased.fds[2], 5, 3 * MIB, 0, 3 * MIB);
-    assert_int_equal(fcntl(leased.fds[2], F_GETFL) & O_ACCMODE, O_RDONLY);
+    check_fd(handle.fds[2], 5, 3 * MIB, 0, 3 * MIB);
+    assert_int_equal(fcntl(handle.fds[2], F_GETFL) & O_ACCMODE, O_RDONLY);
     for (int i = 0; i < 3; i++) {
-        (void)close(leased.fds[i]);
+        (void)close(handle.fds[i]);
     }
     (void)close(socket_fd);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void handles_are_refused_with_the_right_code(void **state)
@@ -1837,15 +1843,15 @@ static void handles_are_refused_with_the_right_code(void **state)
     struct fixture fixture;
     struct fake_file *file,
         missing = {.id = id_file(9), .length_bytes = 10, .block_size_bytes = BLOCK_BYTES};
-    struct leased leased;
+    struct handle handle;
     int socket_fd;
     struct cache_handle_request fetch = {.op = CACHE_HANDLE_FETCH, .length_bytes = MIB};
 
     (void)state;
-    begin(&fixture, "2MB");
+    setup(&fixture, "2MB");
     socket_fd = cache_handle_connect(&fixture);
-    leased = cache_handle_open(socket_fd, &missing);
-    assert_int_equal(leased.reply.code, ALX_NOT_FOUND);
+    handle = cache_handle_open(socket_fd, &missing);
+    assert_int_equal(handle.reply.code, ALX_NOT_FOUND);
     file = add_persisted(&fixture, 5, "a", 100);
     struct cache_handle_request quiet = {.op = CACHE_HANDLE_OPEN,
                                          .file_id = file->id,
@@ -1853,42 +1859,42 @@ static void handles_are_refused_with_the_right_code(void **state)
                                          .length_bytes = 100,
                                          .mount_id = 1,
                                          .flags = CACHE_HANDLE_NO_CACHE};
-    leased = ask(socket_fd, quiet, file->ufs_path);
-    assert_int_equal(leased.reply.code, ALX_NOT_FOUND);
+    handle = send_request(socket_fd, quiet, file->ufs_path);
+    assert_int_equal(handle.reply.code, ALX_NOT_FOUND);
     quiet.flags = 0;
     quiet.length_bytes = 99; /* the UFS has 100 */
-    leased = ask(socket_fd, quiet, file->ufs_path);
-    assert_int_equal(leased.reply.code, ALX_ABORTED);
-    /* No room for all of it. */
+    handle = send_request(socket_fd, quiet, file->ufs_path);
+    assert_int_equal(handle.reply.code, ALX_ABORTED);
+    /* The whole file does not fit. */
     file = add_persisted(&fixture, 6, "b", 3 * MIB);
-    leased = cache_handle_open(socket_fd, file);
-    assert_int_equal(leased.reply.code, ALX_OK);
-    fetch.cache_handle_id = leased.reply.cache_handle_id;
+    handle = cache_handle_open(socket_fd, file);
+    assert_int_equal(handle.reply.code, ALX_OK);
+    fetch.cache_handle_id = handle.reply.cache_handle_id;
     fetch.length_bytes = 3 * MIB;
-    struct leased fetched = ask(socket_fd, fetch, NULL);
+    struct handle fetched = send_request(socket_fd, fetch, NULL);
     assert_int_equal(fetched.reply.code, ALX_RESOURCE_EXHAUSTED);
-    /* Changed while leased. */
+    /* The UFS file changes while a cache handle is open. */
     put_ufs(&fixture, "b", 66, 3 * MIB);
-    struct leased again = cache_handle_open(socket_fd, file);
+    struct handle again = cache_handle_open(socket_fd, file);
     assert_int_equal(again.reply.code, ALX_OK);
     fetch.cache_handle_id = again.reply.cache_handle_id;
     fetch.length_bytes = MIB;
-    fetched = ask(socket_fd, fetch, NULL);
+    fetched = send_request(socket_fd, fetch, NULL);
     assert_true(fetched.reply.code == ALX_ABORTED || fetched.reply.code == ALX_OK);
     struct cache_handle_request read_again = {.op = CACHE_HANDLE_READ_AGAIN};
-    fetched = ask(socket_fd, read_again, "00000000000000050000000000000006");
+    fetched = send_request(socket_fd, read_again, "00000000000000050000000000000006");
     assert_int_equal(fetched.reply.code, ALX_OK);
-    fetched = ask(socket_fd, read_again, "000000000000000500000000000006");
+    fetched = send_request(socket_fd, read_again, "000000000000000500000000000006");
     assert_int_equal(fetched.reply.code, ALX_INVALID_ARGUMENT);
     fetch.op = 99;
-    fetched = ask(socket_fd, fetch, NULL);
+    fetched = send_request(socket_fd, fetch, NULL);
     assert_int_equal(fetched.reply.code, ALX_UNIMPLEMENTED);
     for (int i = 0; i < 2; i++) {
-        (void)close(leased.fds[i]);
+        (void)close(handle.fds[i]);
         (void)close(again.fds[i]);
     }
     (void)close(socket_fd);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void a_local_writer_commits_its_staging_file(void **state)
@@ -1897,56 +1903,57 @@ static void a_local_writer_commits_its_staging_file(void **state)
     struct cache_handle_request create = {
         .op = CACHE_HANDLE_CREATE, .file_id = id_file(3), .block_size_bytes = BLOCK_BYTES};
     struct cache_handle_request next = {0};
-    struct leased leased, reply;
+    struct handle handle, reply;
     size_t length = 5 * MIB + 1;
     uint8_t *data = malloc(length);
     int socket_fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     fill_pattern(data, length, 3);
     socket_fd = cache_handle_connect(&fixture);
-    leased = ask(socket_fd, create, NULL);
-    assert_int_equal(leased.reply.code, ALX_OK);
-    reply = ask(socket_fd, create, NULL);
+    handle = send_request(socket_fd, create, NULL);
+    assert_int_equal(handle.reply.code, ALX_OK);
+    reply = send_request(socket_fd, create, NULL);
     assert_int_equal(reply.reply.code, ALX_ALREADY_EXISTS);
-    next.cache_handle_id = leased.reply.cache_handle_id;
+    next.cache_handle_id = handle.reply.cache_handle_id;
     next.op = CACHE_HANDLE_RESERVE;
     next.length_bytes = 8 * MIB;
-    reply = ask(socket_fd, next, NULL);
+    reply = send_request(socket_fd, next, NULL);
     assert_int_equal(reply.reply.code, ALX_OK);
     next.length_bytes = 80 * MIB;
-    reply = ask(socket_fd, next, NULL);
+    reply = send_request(socket_fd, next, NULL);
     assert_int_equal(reply.reply.code, ALX_RESOURCE_EXHAUSTED);
-    assert_int_equal(pwrite(leased.fds[0], data + MIB, length - MIB, MIB), length - MIB);
-    assert_int_equal(pwrite(leased.fds[0], data, MIB, 0), MIB);
+    assert_int_equal(pwrite(handle.fds[0], data + MIB, length - MIB, MIB), length - MIB);
+    assert_int_equal(pwrite(handle.fds[0], data, MIB, 0), MIB);
     next.op = CACHE_HANDLE_COMMIT;
     next.length_bytes = length;
     next.flags = CACHE_HANDLE_SYNC;
-    reply = ask(socket_fd, next, NULL);
+    reply = send_request(socket_fd, next, NULL);
     assert_int_equal(reply.reply.code, ALX_OK);
     assert_string_equal(reply.text, "4711 MEM MEM");
     struct fake_file file = {
         .id = id_file(3), .length_bytes = length, .block_size_bytes = BLOCK_BYTES};
-    struct leased reading = cache_handle_open(socket_fd, &file);
+    struct handle reading = cache_handle_open(socket_fd, &file);
     assert_int_equal(reading.reply.flags, CACHE_HANDLE_COMPLETE);
     check_fd(reading.fds[0], 3, length, 0, length);
     assert_int_equal(store_tier_usage(fixture.worker->store, 0).used_bytes, length);
-    /* Not committed: thrown away with the connection. */
+    /* An uncommitted file is discarded when the connection closes. */
     create.file_id = id_file(4);
-    reply = ask(socket_fd, create, NULL);
+    reply = send_request(socket_fd, create, NULL);
     assert_int_equal(reply.reply.code, ALX_OK);
     (void)close(reply.fds[0]);
     (void)close(socket_fd);
     wait_until(metric_value(fixture.worker->metrics.handles_now) == 0);
-    (void)close(leased.fds[0]);
+    (void)close(handle.fds[0]);
     (void)close(reading.fds[0]);
     free(data);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* Who lives goes on with the file that he has. When he lets go of it, it is completed for him. */
-static void a_staging_file_is_lent_again_to_who_has_it(void **state)
+/* A live client reclaims its staging file and continues. If it closes the descriptor instead, the
+ * worker commits the file. */
+static void a_live_client_reclaims_its_staging_file(void **state)
 {
     struct fixture fixture;
     struct cache_handle_request create = {.op = CACHE_HANDLE_CREATE,
@@ -1955,20 +1962,20 @@ static void a_staging_file_is_lent_again_to_who_has_it(void **state)
                                           .client_id = 1,
                                           .flags = CACHE_HANDLE_RECOVERABLE};
     struct cache_handle_request commit = {.op = CACHE_HANDLE_COMMIT, .length_bytes = 3};
-    struct leased first, second, again;
+    struct handle first, second, again;
     int socket_fd;
 
     (void)state;
-    begin_completing(&fixture);
+    setup_with_commits(&fixture);
     (void)fake_add_file(&fixture.master, 4, 0, BLOCK_BYTES);
     socket_fd = cache_handle_connect(&fixture);
-    first = ask(socket_fd, create, "/a");
+    first = send_request(socket_fd, create, "/a");
     create.file_id = id_file(4);
-    second = ask(socket_fd, create, "/b");
+    second = send_request(socket_fd, create, "/b");
     assert_int_equal(pwrite(first.fds[0], "a", 1, 0), 1);
     assert_int_equal(pwrite(second.fds[0], "b", 1, 0), 1);
     for (unsigned i = 0; i < 2; i++) {
-        (void)close(socket_fd); /* it hangs up, and then the worker ends */
+        (void)close(socket_fd); /* disconnect; the second time, restart the worker too */
         if (i == 1) {
             stop_worker(&fixture);
             start_worker(&fixture);
@@ -1976,26 +1983,26 @@ static void a_staging_file_is_lent_again_to_who_has_it(void **state)
         socket_fd = cache_handle_connect(&fixture);
         create.flags = CACHE_HANDLE_RECOVERABLE | CACHE_HANDLE_RECLAIM;
         create.file_id = id_file(3);
-        do { /* it may not have noticed yet */
-            again = ask(socket_fd, create, "/a");
+        do { /* the worker may not have noticed the disconnect yet */
+            again = send_request(socket_fd, create, "/a");
         } while (again.reply.code == ALX_NOT_FOUND && i == 0);
         assert_int_equal(again.reply.code, ALX_OK);
         assert_int_equal(again.reply.fd_count, 0);
     }
     create.file_id = id_file(5);
-    assert_int_equal(ask(socket_fd, create, "/c").reply.code, ALX_NOT_FOUND);
+    assert_int_equal(send_request(socket_fd, create, "/c").reply.code, ALX_NOT_FOUND);
     assert_int_equal(pwrite(first.fds[0], "aa", 2, 1), 2);
     commit.cache_handle_id = again.reply.cache_handle_id;
-    assert_int_equal(ask(socket_fd, commit, NULL).reply.code, ALX_OK);
+    assert_int_equal(send_request(socket_fd, commit, NULL).reply.code, ALX_OK);
     assert_false(fake_has_block(&fixture.master, id_block(4, 0)));
     (void)close(second.fds[0]);
     wait_until(fake_has_block(&fixture.master, id_block(4, 0)));
     (void)close(first.fds[0]);
     (void)close(socket_fd);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* He has appended to @old, synced that, and ends. */
+/* Append to @old, sync, and exit without committing. */
 static void append_and_die(struct fixture *fixture, const struct fake_file *old, uint64_t new_id)
 {
     struct cache_handle_request create = {.op = CACHE_HANDLE_CREATE,
@@ -2009,25 +2016,25 @@ static void append_and_die(struct fixture *fixture, const struct fake_file *old,
                                         .offset_bytes = old->length_bytes,
                                         .client_id = 1};
     int socket_fd = cache_handle_connect(fixture);
-    struct leased leased = ask(socket_fd, create, "/hidden");
-    bool good = leased.reply.code == ALX_OK &&
-                pwrite(leased.fds[0], "new", 3, (off_t)old->length_bytes) == 3;
+    struct handle handle = send_request(socket_fd, create, "/hidden");
+    bool good = handle.reply.code == ALX_OK &&
+                pwrite(handle.fds[0], "new", 3, (off_t)old->length_bytes) == 3;
 
-    keep.cache_handle_id = leased.reply.cache_handle_id;
-    _exit(good && ask(socket_fd, keep, "/old").reply.code == ALX_OK ? 0 : 1);
+    keep.cache_handle_id = handle.reply.cache_handle_id;
+    _exit(good && send_request(socket_fd, keep, "/old").reply.code == ALX_OK ? 0 : 1);
 }
 
-static void what_a_dead_writer_appended_to_comes_from_the_ufs(void **state)
+static void an_orphaned_append_fetches_its_base_from_the_ufs(void **state)
 {
     struct fixture fixture;
     struct fake_file *old;
-    char path[PATH_MAX], end_of_it[3];
+    char path[PATH_MAX], tail[3];
     int status, fd;
     pid_t writer;
 
     (void)state;
-    begin_completing(&fixture);
-    old = add_persisted(&fixture, 7, "old", 3 * MIB); /* and not cached */
+    setup_with_commits(&fixture);
+    old = add_persisted(&fixture, 7, "old", 3 * MIB); /* not cached */
     (void)fake_add_file(&fixture.master, 8, 0, BLOCK_BYTES);
     writer = fork();
     if (writer == 0) {
@@ -2039,10 +2046,10 @@ static void what_a_dead_writer_appended_to_comes_from_the_ufs(void **state)
     assert_true(find_cache_file(store_tiers(fixture.worker->store)->dirs[0]->root, 8, "", path));
     fd = open(path, O_RDONLY | O_CLOEXEC);
     check_fd(fd, 7, 3 * MIB, 0, 3 * MIB);
-    assert_int_equal(pread(fd, end_of_it, 3, 3 * MIB), 3);
-    assert_memory_equal(end_of_it, "new", 3);
+    assert_int_equal(pread(fd, tail, 3, 3 * MIB), 3);
+    assert_memory_equal(tail, "new", 3);
     (void)close(fd);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void others_read_a_staging_file_as_it_grows(void **state)
@@ -2050,30 +2057,31 @@ static void others_read_a_staging_file_as_it_grows(void **state)
     struct fixture fixture;
     struct cache_handle_request create = {
         .op = CACHE_HANDLE_CREATE, .file_id = id_file(3), .block_size_bytes = BLOCK_BYTES};
-    struct cache_handle_request look = {.op = CACHE_HANDLE_OPEN,
-                                        .file_id = id_file(3),
-                                        .block_size_bytes = BLOCK_BYTES,
-                                        .flags = CACHE_HANDLE_INCOMPLETE};
+    struct cache_handle_request open_incomplete = {.op = CACHE_HANDLE_OPEN,
+                                                   .file_id = id_file(3),
+                                                   .block_size_bytes = BLOCK_BYTES,
+                                                   .flags = CACHE_HANDLE_INCOMPLETE};
     struct cache_handle_request commit = {.op = CACHE_HANDLE_COMMIT, .length_bytes = 2 * MIB};
-    struct leased writer, reader, late;
+    struct handle writer, reader, late;
     uint8_t *data = malloc(2 * MIB);
     int socket_fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     fill_pattern(data, 2 * MIB, 3);
     socket_fd = cache_handle_connect(&fixture);
-    assert_int_equal(ask(socket_fd, look, NULL).reply.code, ALX_NOT_FOUND);
-    writer = ask(socket_fd, create, NULL);
+    assert_int_equal(send_request(socket_fd, open_incomplete, NULL).reply.code, ALX_NOT_FOUND);
+    writer = send_request(socket_fd, create, NULL);
     assert_int_equal(pwrite(writer.fds[0], data, MIB, 0), MIB);
-    reader = ask(socket_fd, look, NULL);
+    reader = send_request(socket_fd, open_incomplete, NULL);
     assert_int_equal(reader.reply.code, ALX_OK);
     check_fd(reader.fds[0], 3, 2 * MIB, 0, MIB);
     assert_int_equal(write(reader.fds[0], "x", 1), -1);
     assert_int_equal(pwrite(writer.fds[0], data + MIB, MIB, MIB), MIB);
     commit.cache_handle_id = writer.reply.cache_handle_id;
-    assert_int_equal(ask(socket_fd, commit, NULL).reply.code, ALX_OK);
-    late = ask(socket_fd, look, NULL); /* before the master knows that it is complete */
+    assert_int_equal(send_request(socket_fd, commit, NULL).reply.code, ALX_OK);
+    late = send_request(socket_fd, open_incomplete,
+                        NULL); /* before the master knows that it is complete */
     assert_int_equal(late.reply.code, ALX_OK);
     check_fd(reader.fds[0], 3, 2 * MIB, 0, 2 * MIB);
     check_fd(late.fds[0], 3, 2 * MIB, 0, 2 * MIB);
@@ -2082,11 +2090,11 @@ static void others_read_a_staging_file_as_it_grows(void **state)
     (void)close(late.fds[0]);
     (void)close(socket_fd);
     free(data);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* By a careless hand, while the worker has it not open. */
-static void a_cache_file_without_its_name_is_fetched_again(void **state)
+/* The cache file is deleted by mistake while the worker does not have it open. */
+static void an_unlinked_cache_file_is_fetched_again(void **state)
 {
     struct fixture fixture;
     struct fake_file *file;
@@ -2095,32 +2103,32 @@ static void a_cache_file_without_its_name_is_fetched_again(void **state)
     int socket_fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     socket_fd = cache_handle_connect(&fixture);
     file = add_persisted(&fixture, 5, "a", length);
     for (int by_handle = 0; by_handle <= 1; by_handle++) {
         struct cache_handle_request request = {
             .op = CACHE_HANDLE_CREATE, .file_id = file->id, .block_size_bytes = BLOCK_BYTES};
         uint8_t *data = malloc(length);
-        struct leased leased = ask(socket_fd, request, NULL);
+        struct handle handle = send_request(socket_fd, request, NULL);
 
-        assert_int_equal(leased.reply.code, ALX_OK);
+        assert_int_equal(handle.reply.code, ALX_OK);
         fill_pattern(data, length, 5);
-        assert_int_equal(write(leased.fds[0], data, length), length);
-        (void)close(leased.fds[0]);
+        assert_int_equal(write(handle.fds[0], data, length), length);
+        (void)close(handle.fds[0]);
         free(data);
         request.op = CACHE_HANDLE_COMMIT;
-        request.cache_handle_id = leased.reply.cache_handle_id;
+        request.cache_handle_id = handle.reply.cache_handle_id;
         request.length_bytes = length;
-        assert_int_equal(ask(socket_fd, request, NULL).reply.code, ALX_OK);
+        assert_int_equal(send_request(socket_fd, request, NULL).reply.code, ALX_OK);
         assert_true(find_cache_file(store_tiers(fixture.worker->store)->dirs[0]->root,
                                     id_container(file->id), "", path));
         assert_int_equal(unlink(path), 0);
         if (by_handle) {
-            leased = cache_handle_open(socket_fd, file);
-            assert_int_equal(leased.reply.code, ALX_OK);
-            check_fd(leased.fds[0], 5, length, 0, length);
-            (void)close(leased.fds[0]);
+            handle = cache_handle_open(socket_fd, file);
+            assert_int_equal(handle.reply.code, ALX_OK);
+            check_fd(handle.fds[0], 5, length, 0, length);
+            (void)close(handle.fds[0]);
         } else {
             struct read_result result = read_block(&fixture, file, 0, 0, (int64_t)length, false);
 
@@ -2129,7 +2137,7 @@ static void a_cache_file_without_its_name_is_fetched_again(void **state)
         store_free_all(fixture.worker->store);
     }
     (void)close(socket_fd);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void a_thousand_connections_are_served(void **state)
@@ -2139,23 +2147,23 @@ static void a_thousand_connections_are_served(void **state)
     static int sockets[1000];
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", 1000);
     for (size_t i = 0; i < 1000; i++) {
         sockets[i] = cache_handle_connect(&fixture);
-        struct leased leased = cache_handle_open(sockets[i], file);
-        assert_int_equal(leased.reply.code, ALX_OK);
-        (void)close(leased.fds[0]);
+        struct handle handle = cache_handle_open(sockets[i], file);
+        assert_int_equal(handle.reply.code, ALX_OK);
+        (void)close(handle.fds[0]);
     }
     assert_int_equal(metric_value(fixture.worker->metrics.handles_now), 1000);
     for (size_t i = 0; i < 1000; i++) {
         (void)close(sockets[i]);
     }
     wait_until(metric_value(fixture.worker->metrics.handles_now) == 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* False once the connection was ended. */
+/* Send one more request. Return false once the worker has closed the connection. */
 static bool send_more(int socket_fd)
 {
     struct cache_handle_request request = {.magic = CACHE_HANDLE_MAGIC, .op = CACHE_HANDLE_CLOSE};
@@ -2164,25 +2172,25 @@ static bool send_more(int socket_fd)
            errno == EAGAIN;
 }
 
-static void who_reads_no_replies_holds_up_nobody(void **state)
+static void a_client_that_reads_no_replies_does_not_block_others(void **state)
 {
     struct fixture fixture;
     int socket_fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     socket_fd = cache_handle_connect(&fixture);
     wait_until(!send_more(socket_fd));
     (void)close(socket_fd);
     socket_fd = cache_handle_connect(&fixture);
-    struct leased leased = cache_handle_open(socket_fd, add_persisted(&fixture, 5, "a", 1000));
-    assert_int_equal(leased.reply.code, ALX_OK);
-    (void)close(leased.fds[0]);
+    struct handle handle = cache_handle_open(socket_fd, add_persisted(&fixture, 5, "a", 1000));
+    assert_int_equal(handle.reply.code, ALX_OK);
+    (void)close(handle.fds[0]);
     (void)close(socket_fd);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void broken_packets_end_the_connection_and_nothing_else(void **state)
+static void malformed_packets_close_only_their_connection(void **state)
 {
     struct fixture fixture;
     struct cache_handle_request request = {
@@ -2192,7 +2200,7 @@ static void broken_packets_end_the_connection_and_nothing_else(void **state)
     char byte;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     log_set_level(LOG_LEVEL_OFF);
     file = add_persisted(&fixture, 5, "a", 1000);
     good = cache_handle_connect(&fixture);
@@ -2202,27 +2210,27 @@ static void broken_packets_end_the_connection_and_nothing_else(void **state)
         assert_true(recv(socket_fd, &byte, 1, 0) <= 0);
         (void)close(socket_fd);
     }
-    struct leased leased = cache_handle_open(good, file);
-    assert_int_equal(leased.reply.code, ALX_OK);
-    (void)close(leased.fds[0]);
+    struct handle handle = cache_handle_open(good, file);
+    assert_int_equal(handle.reply.code, ALX_OK);
+    (void)close(handle.fds[0]);
     (void)close(good);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* --- A store that is far away --- */
+/* --- A remote UFS --- */
 
-#define FAR_BYTES (6u * MIB)
+#define REMOTE_BYTES (6u * MIB)
 
-struct far_store {
-    uint8_t *data; /* of its one file */
+struct remote_ufs {
+    uint8_t *data; /* contents of its only file */
     atomic_bool refuses, released;
 };
 
-/* Until it is released only a trickle comes, unless the first page is asked for alone. */
-static bool serve_far(void *context, struct server_request *request)
+/* Serve the file. Until released, only trickle data, unless just the first page is requested. */
+static bool serve_remote(void *context, struct server_request *request)
 {
-    struct far_store *far = context;
-    size_t first = 0, last = FAR_BYTES - 1;
+    struct remote_ufs *remote = context;
+    size_t first = 0, last = REMOTE_BYTES - 1;
     char text[200];
     bool slow;
     bool ranged = server_header(request, "Range", text, sizeof(text)) &&
@@ -2232,27 +2240,27 @@ static bool serve_far(void *context, struct server_request *request)
         server_answer_text(request, "200 OK", "", "<title>Index of /</title>");
         return true;
     }
-    if (atomic_load(&far->refuses)) {
+    if (atomic_load(&remote->refuses)) {
         server_answer_text(request, "403 Forbidden", "", "");
         return true;
     }
     (void)snprintf(text, sizeof(text),
                    "HTTP/1.1 %s\r\nContent-Length: %zu\r\nContent-Range: bytes %zu-%zu/%zu\r\n\r\n",
                    ranged ? "206 Some" : "200 OK", last + 1 - first, first, last,
-                   (size_t)FAR_BYTES);
+                   (size_t)REMOTE_BYTES);
     server_send_text(request, text);
     slow = ranged && (first > 0 || last >= MIB);
-    while (slow && !atomic_load(&far->released)) {
-        server_send(request, far->data + first++, 1);
+    while (slow && !atomic_load(&remote->released)) {
+        server_send(request, remote->data + first++, 1);
         (void)usleep(20000);
     }
-    server_send(request, far->data + first, ranged ? last + 1 - first : 0);
+    server_send(request, remote->data + first, ranged ? last + 1 - first : 0);
     return true;
 }
 
-static struct fake_file *add_far_file(struct fixture *fixture, const struct server *server)
+static struct fake_file *add_remote_file(struct fixture *fixture, const struct server *server)
 {
-    struct fake_file *file = fake_add_file(&fixture->master, 5, FAR_BYTES, BLOCK_BYTES);
+    struct fake_file *file = fake_add_file(&fixture->master, 5, REMOTE_BYTES, BLOCK_BYTES);
 
     (void)pthread_mutex_lock(&fixture->master.lock);
     (void)snprintf(fixture->master.ufs_uri, sizeof(fixture->master.ufs_uri), "%s", server->url);
@@ -2262,12 +2270,12 @@ static struct fake_file *add_far_file(struct fixture *fixture, const struct serv
     return file;
 }
 
-static void check_refusal_is_blamed(struct fixture *fixture, const struct fake_file *file)
+static void check_refusal_is_a_ufs_error(struct fixture *fixture, const struct fake_file *file)
 {
     for (int no_cache = 0; no_cache < 2; no_cache++) {
         struct read_result result = read_block(fixture, file, 0, 0, 100, no_cache);
 
-        assert_int_equal(result.code, ALX_UNAVAILABLE); /* another worker may be let in */
+        assert_int_equal(result.code, ALX_UNAVAILABLE); /* another worker may have access */
         assert_true(alx_error_is_ufs(TEST_ERR));
         assert_non_null(strstr(TEST_ERR->message, "403"));
         free(result.data);
@@ -2275,96 +2283,97 @@ static void check_refusal_is_blamed(struct fixture *fixture, const struct fake_f
 }
 
 static void check_one_page_is_waited_for(struct fixture *fixture, const struct fake_file *file,
-                                         struct far_store *far)
+                                         struct remote_ufs *remote)
 {
     struct cache_handle_request fetch = {
         .op = CACHE_HANDLE_FETCH, .length_bytes = 4 * MIB, .needed_bytes = 100};
     int socket_fd = cache_handle_connect(fixture);
-    struct leased leased = cache_handle_open(socket_fd, file);
+    struct handle handle = cache_handle_open(socket_fd, file);
 
-    assert_int_equal(leased.reply.code, ALX_OK);
-    fetch.cache_handle_id = leased.reply.cache_handle_id;
-    assert_int_equal(ask(socket_fd, fetch, NULL).reply.code, ALX_OK);
-    check_fd(leased.fds[0], 5, FAR_BYTES, 0, MIB);
-    atomic_store(&far->released, true);
-    fetch.length_bytes = FAR_BYTES;
+    assert_int_equal(handle.reply.code, ALX_OK);
+    fetch.cache_handle_id = handle.reply.cache_handle_id;
+    assert_int_equal(send_request(socket_fd, fetch, NULL).reply.code, ALX_OK);
+    check_fd(handle.fds[0], 5, REMOTE_BYTES, 0, MIB);
+    atomic_store(&remote->released, true);
+    fetch.length_bytes = REMOTE_BYTES;
     fetch.needed_bytes = 0;
-    assert_int_equal(ask(socket_fd, fetch, NULL).reply.flags, CACHE_HANDLE_COMPLETE);
-    check_fd(leased.fds[0], 5, FAR_BYTES, 0, FAR_BYTES);
+    assert_int_equal(send_request(socket_fd, fetch, NULL).reply.flags, CACHE_HANDLE_COMPLETE);
+    check_fd(handle.fds[0], 5, REMOTE_BYTES, 0, REMOTE_BYTES);
     (void)close(socket_fd);
-    (void)close(leased.fds[0]);
-    (void)close(leased.fds[1]);
+    (void)close(handle.fds[0]);
+    (void)close(handle.fds[1]);
 }
 
-/* The first test, and one for all: a worker that stops ends HTTP for its whole process. */
-static void a_store_that_refuses_or_is_slow_holds_no_reader_up(void **state)
+/* This is the only test that uses HTTP, and it must run first: a worker that stops shuts down HTTP
+ * for the whole process. */
+static void a_refusing_or_slow_ufs_does_not_block_readers(void **state)
 {
-    struct far_store far = {.data = malloc(FAR_BYTES), .refuses = true};
-    struct server *server = server_start(serve_far, &far);
+    struct remote_ufs remote = {.data = malloc(REMOTE_BYTES), .refuses = true};
+    struct server *server = server_start(serve_remote, &remote);
     struct fixture fixture;
     struct fake_file *file;
 
     (void)state;
-    fill_pattern(far.data, FAR_BYTES, 5);
-    begin(&fixture, "64MB");
-    file = add_far_file(&fixture, server);
-    check_refusal_is_blamed(&fixture, file);
-    atomic_store(&far.refuses, false);
-    check_one_page_is_waited_for(&fixture, file, &far);
-    end(&fixture);
+    fill_pattern(remote.data, REMOTE_BYTES, 5);
+    setup(&fixture, "64MB");
+    file = add_remote_file(&fixture, server);
+    check_refusal_is_a_ufs_error(&fixture, file);
+    atomic_store(&remote.refuses, false);
+    check_one_page_is_waited_for(&fixture, file, &remote);
+    teardown(&fixture);
     server_stop(server);
-    free(far.data);
+    free(remote.data);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_store_that_refuses_or_is_slow_holds_no_reader_up),
+        cmocka_unit_test(a_refusing_or_slow_ufs_does_not_block_readers),
         cmocka_unit_test(a_block_of_a_ufs_file_is_read_cached_and_reported),
-        cmocka_unit_test(the_master_is_told_once_what_was_read),
-        cmocka_unit_test(wrong_requests_are_refused_by_the_right_code),
-        cmocka_unit_test(a_mount_is_opened_again_only_when_it_is_another),
+        cmocka_unit_test(bytes_read_are_reported_to_the_master_once),
+        cmocka_unit_test(invalid_requests_fail_with_the_right_code),
+        cmocka_unit_test(a_mount_is_reopened_only_when_it_changes),
         cmocka_unit_test(no_cache_and_a_full_cache_serve_without_caching),
-        cmocka_unit_test(a_changed_ufs_file_is_never_mixed_with_what_was_cached),
-        cmocka_unit_test(a_replaced_file_is_not_read_on_from_its_successor),
-        cmocka_unit_test(nothing_is_begun_of_a_version_that_the_master_does_not_know),
-        cmocka_unit_test(a_reader_that_closes_early_is_let_go_at_once),
+        cmocka_unit_test(a_changed_ufs_file_is_never_mixed_with_cached_data),
+        cmocka_unit_test(reading_a_replaced_file_never_returns_its_successor),
+        cmocka_unit_test(a_version_unknown_to_the_master_is_not_served),
+        cmocka_unit_test(a_read_closed_early_ends_immediately),
         cmocka_unit_test(a_block_is_written_committed_and_read_back),
-        cmocka_unit_test(writes_that_go_wrong_leave_no_block),
-        cmocka_unit_test(a_block_that_finds_no_room_halfway_goes_to_the_ufs),
+        cmocka_unit_test(failed_writes_leave_no_block),
+        cmocka_unit_test(a_block_that_runs_out_of_space_falls_back_to_the_ufs),
         cmocka_unit_test(a_ufs_file_is_written_whole_or_not_at_all),
         cmocka_unit_test(a_local_block_is_created_and_opened_by_path),
         cmocka_unit_test(blocks_are_cached_and_removed_on_request),
-        cmocka_unit_test(load_tells_which_blocks_failed),
-        cmocka_unit_test(the_worker_registers_again_when_told_and_after_a_master_was_away),
+        cmocka_unit_test(load_reports_which_blocks_failed),
+        cmocka_unit_test(the_worker_reregisters_on_command_and_survives_a_master_outage),
         cmocka_unit_test(the_cache_is_warm_and_listed_after_a_restart),
-        cmocka_unit_test(what_a_dead_writer_left_waits_for_the_answer_of_the_master),
-        cmocka_unit_test(what_a_dead_writer_left_stays_when_the_answer_is_lost),
+        cmocka_unit_test(an_orphan_is_kept_until_the_master_replies),
+        cmocka_unit_test(an_orphan_commit_is_retried_after_a_lost_reply),
         cmocka_unit_test(a_flipped_byte_in_the_cache_is_fetched_again),
-        cmocka_unit_test(another_worker_gets_no_damaged_page),
-        cmocka_unit_test(pieces_of_many_files_are_loaded_at_once_and_failures_told),
-        cmocka_unit_test(a_piece_of_a_large_file_waits_for_room),
-        cmocka_unit_test(clients_learn_what_leaves_the_cache),
-        cmocka_unit_test(what_a_dead_disk_had_comes_from_the_ufs),
-        cmocka_unit_test(a_worker_that_is_to_go_takes_no_writes),
-        cmocka_unit_test(a_replica_of_what_may_go_elsewhere_is_kept),
+        cmocka_unit_test(corrupt_pages_are_not_sent_to_other_workers),
+        cmocka_unit_test(load_pieces_loads_many_files_and_reports_failures),
+        cmocka_unit_test(a_piece_of_a_large_file_waits_for_space),
+        cmocka_unit_test(clients_see_files_leave_the_cache),
+        cmocka_unit_test(reads_fall_back_to_the_ufs_when_a_disk_fails),
+        cmocka_unit_test(a_leaving_worker_rejects_writes),
+        cmocka_unit_test(take_replica_caches_the_block),
         cmocka_unit_test(a_cached_file_is_persisted_for_the_master),
         cmocka_unit_test(a_small_file_comes_complete_with_its_first_handle),
-        cmocka_unit_test(files_are_fetched_ahead_while_there_is_room_to_spare),
-        cmocka_unit_test(many_cached_files_are_leased_and_given_back_at_once),
-        cmocka_unit_test(what_another_worker_has_is_not_fetched_from_the_ufs),
-        cmocka_unit_test(a_large_file_is_leased_in_part_and_fetched_as_it_is_read),
-        cmocka_unit_test(a_path_is_not_cached_for_the_file_that_had_it_before),
-        cmocka_unit_test(who_wants_to_outlive_a_file_gets_that_of_the_store),
+        cmocka_unit_test(files_are_prefetched_only_into_free_space),
+        cmocka_unit_test(handles_are_opened_and_closed_in_batches),
+        cmocka_unit_test(a_file_cached_elsewhere_is_not_fetched_from_the_ufs),
+        cmocka_unit_test(a_large_file_gets_a_partial_handle_and_is_fetched_on_demand),
+        cmocka_unit_test(a_reused_ufs_path_is_not_cached_under_the_old_file_id),
+        cmocka_unit_test(the_hold_flag_also_returns_a_ufs_descriptor),
         cmocka_unit_test(handles_are_refused_with_the_right_code),
         cmocka_unit_test(a_local_writer_commits_its_staging_file),
-        cmocka_unit_test(a_staging_file_is_lent_again_to_who_has_it),
-        cmocka_unit_test(what_a_dead_writer_appended_to_comes_from_the_ufs),
+        cmocka_unit_test(a_live_client_reclaims_its_staging_file),
+        cmocka_unit_test(an_orphaned_append_fetches_its_base_from_the_ufs),
         cmocka_unit_test(others_read_a_staging_file_as_it_grows),
-        cmocka_unit_test(a_cache_file_without_its_name_is_fetched_again),
+        cmocka_unit_test(an_unlinked_cache_file_is_fetched_again),
         cmocka_unit_test(a_thousand_connections_are_served),
-        cmocka_unit_test(who_reads_no_replies_holds_up_nobody),
-        cmocka_unit_test(broken_packets_end_the_connection_and_nothing_else),
+        cmocka_unit_test(a_client_that_reads_no_replies_does_not_block_others),
+        cmocka_unit_test(malformed_packets_close_only_their_connection),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

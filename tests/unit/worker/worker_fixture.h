@@ -1,4 +1,4 @@
-/* A whole worker, a fake master, and a UFS in a local directory. */
+/* Test fixture: a complete worker, a fake master, and a UFS in a local directory. */
 #ifndef TEST_WORKER_FIXTURE_H
 #define TEST_WORKER_FIXTURE_H
 
@@ -55,7 +55,7 @@ static inline void stop_worker(struct fixture *fixture)
     fixture->worker = NULL;
 }
 
-static inline void begin(struct fixture *fixture, const char *quota)
+static inline void setup(struct fixture *fixture, const char *quota)
 {
     char port[64], size[96];
 
@@ -80,7 +80,7 @@ static inline void begin(struct fixture *fixture, const char *quota)
     start_worker(fixture);
 }
 
-static inline void end(struct fixture *fixture)
+static inline void teardown(struct fixture *fixture)
 {
     stop_worker(fixture);
     rpc_client_free(fixture->client);

@@ -1,4 +1,4 @@
-/* Copies that a worker makes: what it asks the master for. */
+/* Tests of the requests that a worker sends to the master when it copies a file. */
 #include "worker_fixture.h"
 
 #include "alluxd/worker.pb-c.h"
@@ -6,16 +6,16 @@
 
 #define COPY "/alluxd.worker.WorkerControl/Copy"
 
-/* What the master was asked for. Under the lock of the fake master. */
+/* The requests that the master received. Protected by the fake master's lock. */
 static struct {
-    char created[4][128], named[4][128], removed[4][128];
-    size_t created_count, named_count, removed_count;
-    char user[64]; /* for whom the last file was made */
+    char created[4][128], renamed[4][128], removed[4][128];
+    size_t created_count, renamed_count, removed_count;
+    char user[64]; /* the user for whom the last file was created */
     struct rpc_call *held;
-    bool holds; /* the next CreateFile waits for the test */
-} asked;
+    bool holds; /* hold the next CreateFile until the test replies */
+} received;
 
-static void answer_create(struct rpc_call *call)
+static void reply_to_create(struct rpc_call *call)
 {
     Alluxio__Grpc__File__CreateFilePResponse reply =
         ALLUXIO__GRPC__FILE__CREATE_FILE_PRESPONSE__INIT;
@@ -37,16 +37,16 @@ static void on_create(void *service, struct rpc_call *call, struct rpc_bytes byt
 
     (void)pthread_mutex_lock(&master->lock);
     assert_false(request->options->overwrite);
-    (void)snprintf(asked.created[asked.created_count++], 128, "%s", request->path);
+    (void)snprintf(received.created[received.created_count++], 128, "%s", request->path);
     assert_int_equal(message->n_unknown_fields, 1);
     assert_int_equal(message->unknown_fields[0].tag, REQUEST_USER_FIELD);
-    (void)snprintf(asked.user, sizeof(asked.user), "%.*s", (int)message->unknown_fields[0].len - 1,
-                   message->unknown_fields[0].data + 1);
-    holds = asked.holds;
-    asked.held = holds ? call : NULL;
+    (void)snprintf(received.user, sizeof(received.user), "%.*s",
+                   (int)message->unknown_fields[0].len - 1, message->unknown_fields[0].data + 1);
+    holds = received.holds;
+    received.held = holds ? call : NULL;
     (void)pthread_mutex_unlock(&master->lock);
     if (!holds) {
-        answer_create(call);
+        reply_to_create(call);
     }
 }
 
@@ -64,7 +64,7 @@ static void on_rename(void *service, struct rpc_call *call, struct rpc_bytes byt
 
     (void)pthread_mutex_lock(&master->lock);
     assert_string_equal(request->dstpath, "/d/b");
-    (void)snprintf(asked.named[asked.named_count++], 128, "%s", request->path);
+    (void)snprintf(received.renamed[received.renamed_count++], 128, "%s", request->path);
     (void)pthread_mutex_unlock(&master->lock);
     rpc_call_reply_bytes(call, (struct rpc_bytes){.data = (const uint8_t *)""});
 }
@@ -76,7 +76,7 @@ static void on_remove(void *service, struct rpc_call *call, struct rpc_bytes byt
         (void *)fake_unpack(call, bytes, &alluxio__grpc__file__delete_prequest__descriptor);
 
     (void)pthread_mutex_lock(&master->lock);
-    (void)snprintf(asked.removed[asked.removed_count++], 128, "%s", request->path);
+    (void)snprintf(received.removed[received.removed_count++], 128, "%s", request->path);
     (void)pthread_mutex_unlock(&master->lock);
     rpc_call_reply_bytes(call, (struct rpc_bytes){.data = (const uint8_t *)""});
 }
@@ -90,15 +90,15 @@ static const struct rpc_method methods[] = {
     {.path = NULL},
 };
 
-static void begin_copying(struct fixture *fixture)
+static void setup_copy(struct fixture *fixture)
 {
-    memset(&asked, 0, sizeof(asked));
+    memset(&received, 0, sizeof(received));
     fake_more_methods = methods;
-    begin(fixture, "64MB");
+    setup(fixture, "64MB");
 }
 
-/* An empty file to /d/b, for alice. */
-static const Alluxd__Worker__CopyRequest *wanted(void)
+/* Build a request to copy an empty file to /d/b as alice. */
+static const Alluxd__Worker__CopyRequest *copy_request(void)
 {
     static Alluxd__Worker__CopyRequest request;
     static Alluxd__Worker__Piece file;
@@ -116,37 +116,37 @@ static const Alluxd__Worker__CopyRequest *wanted(void)
     return &request;
 }
 
-static void two_attempts_at_a_copy_never_share_a_name(void **state)
+static void copy_attempts_use_distinct_temporary_names(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin_copying(&fixture);
+    setup_copy(&fixture);
     for (size_t i = 0; i < 2; i++) {
-        assert_ok(
-            unary(&fixture, COPY, &wanted()->base, &alluxd__worker__copy_response__descriptor));
-        assert_string_equal(asked.named[i], asked.created[i]);
+        assert_ok(unary(&fixture, COPY, &copy_request()->base,
+                        &alluxd__worker__copy_response__descriptor));
+        assert_string_equal(received.renamed[i], received.created[i]);
     }
-    assert_int_equal(asked.named_count, 2);
-    assert_int_equal(strncmp(asked.created[0], "/d/.0000000000001234.", 21), 0);
-    assert_string_not_equal(asked.created[0], asked.created[1]);
-    assert_string_equal(asked.user, "alice");
-    assert_int_equal(asked.removed_count, 0);
-    end(&fixture);
+    assert_int_equal(received.renamed_count, 2);
+    assert_int_equal(strncmp(received.created[0], "/d/.0000000000001234.", 21), 0);
+    assert_string_not_equal(received.created[0], received.created[1]);
+    assert_string_equal(received.user, "alice");
+    assert_int_equal(received.removed_count, 0);
+    teardown(&fixture);
 }
 
-static _Atomic int answers;
+static _Atomic int replies;
 
-static void answered(struct rpc_request *request)
+static void on_reply(struct rpc_request *request)
 {
     assert_int_equal(request->error.code, ALX_CANCELLED);
-    answers++;
+    replies++;
 }
 
 static bool is_held(struct fixture *fixture)
 {
     (void)pthread_mutex_lock(&fixture->master.lock);
-    bool held = asked.held != NULL;
+    bool held = received.held != NULL;
     (void)pthread_mutex_unlock(&fixture->master.lock);
     return held;
 }
@@ -154,45 +154,45 @@ static bool is_held(struct fixture *fixture)
 static size_t removed(struct fixture *fixture)
 {
     (void)pthread_mutex_lock(&fixture->master.lock);
-    size_t count = asked.removed_count;
+    size_t count = received.removed_count;
     (void)pthread_mutex_unlock(&fixture->master.lock);
     return count;
 }
 
-/* Its master has died, say, and the next one has the file copied anew. */
-static void a_copy_that_was_given_up_gets_no_name(void **state)
+/* For example, the master died and the next leader restarts the copy. */
+static void a_cancelled_copy_is_removed_not_renamed(void **state)
 {
     const Alluxd__Worker__CopyRequest nothing = ALLUXD__WORKER__COPY_REQUEST__INIT;
     struct fixture fixture;
     uint8_t packed[256];
     struct rpc_request request = {
-        .path = COPY, .message = {.data = packed}, .timeout_ms = CALL_MS, .done = answered};
+        .path = COPY, .message = {.data = packed}, .timeout_ms = CALL_MS, .done = on_reply};
 
     (void)state;
-    begin_copying(&fixture);
-    answers = 0;
-    asked.holds = true;
-    request.message.length_bytes = alluxd__worker__copy_request__pack(wanted(), packed);
+    setup_copy(&fixture);
+    replies = 0;
+    received.holds = true;
+    request.message.length_bytes = alluxd__worker__copy_request__pack(copy_request(), packed);
     rpc_channel_call(fixture.channel, &request);
     wait_until(is_held(&fixture));
     rpc_request_cancel(&request);
-    wait_until(answers == 1);
-    /* The worker has heard it when it answers what was sent later. */
+    wait_until(replies == 1);
+    /* The reply to a later request proves that the worker has seen the cancellation. */
     assert_int_equal(
         unary(&fixture, COPY, &nothing.base, &alluxd__worker__copy_response__descriptor),
         ALX_INVALID_ARGUMENT);
-    answer_create(asked.held);
+    reply_to_create(received.held);
     wait_until(removed(&fixture) == 1);
-    assert_string_equal(asked.removed[0], asked.created[0]);
-    assert_int_equal(asked.named_count, 0);
-    end(&fixture);
+    assert_string_equal(received.removed[0], received.created[0]);
+    assert_int_equal(received.renamed_count, 0);
+    teardown(&fixture);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(two_attempts_at_a_copy_never_share_a_name),
-        cmocka_unit_test(a_copy_that_was_given_up_gets_no_name),
+        cmocka_unit_test(copy_attempts_use_distinct_temporary_names),
+        cmocka_unit_test(a_cancelled_copy_is_removed_not_renamed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

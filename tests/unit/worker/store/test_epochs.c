@@ -1,4 +1,4 @@
-/* What share of the reads a policy answers from the cache, over whole traces of reads. */
+/* Tests of each policy's hit rate over whole read traces. */
 #include "support.h"
 
 #include <math.h>
@@ -10,13 +10,13 @@
 #define ZIPF_FILES 50000u
 
 struct cache {
-    struct reuse *reuse; /* of all that has no part of its own */
+    struct reuse *reuse; /* of the default cache part */
     struct cache_parts parts;
     struct policy *policy;
     size_t capacity;
     uint64_t random;
     struct policy_node nodes[FILES];
-    uint32_t order[FILES]; /* of the reads of one epoch */
+    uint32_t order[FILES]; /* read order of one epoch */
 };
 
 static struct cache *cache_new(enum policy_kind kind, size_t capacity)
@@ -49,7 +49,7 @@ static uint64_t next_random(struct cache *cache)
     return hash_u64(++cache->random);
 }
 
-/* As a worker does it. Was it there? */
+/* Simulate a read on a worker. Return true on a hit. */
 static bool read_file(struct cache *cache, uint32_t file)
 {
     struct policy_node *node = &cache->nodes[file];
@@ -80,7 +80,7 @@ static void shuffle(struct cache *cache, uint32_t first, uint32_t count)
     }
 }
 
-/* Each file once, in a new order. Returns the hits in percent. */
+/* Read each file once, in a new random order. Return the hit rate in percent. */
 static double read_epoch(struct cache *cache, uint32_t first, uint32_t count)
 {
     uint32_t hits = 0;
@@ -99,7 +99,7 @@ static void assert_near(double value, double want, double slack)
     }
 }
 
-static void epochs_get_the_share_of_the_cache(void **state)
+static void epoch_hit_rate_equals_the_cached_fraction(void **state)
 {
     static const unsigned shares[] = {3, 10, 25, 50, 75, 90, 100};
 
@@ -118,20 +118,20 @@ static void epochs_get_the_share_of_the_cache(void **state)
     }
 }
 
-/* What this is for. */
-static void epochs_get_little_of_lru(void **state)
+/* This weakness of LRU is the reason for the epoch policy. */
+static void lru_has_a_low_hit_rate_on_epochs(void **state)
 {
     struct cache *cache = cache_new(POLICY_LRU, DATASET / 2);
 
     (void)state;
     (void)read_epoch(cache, 0, DATASET);
     assert_near(read_epoch(cache, 0, DATASET), 15.3, 1);
-    /* Of the end of the epoch, where lru finds least. */
+    /* These figures cover the end of the epoch, where LRU has the fewest hits. */
     assert_near(100 * reuse_hits(cache->reuse).expected, 100 * reuse_hits(cache->reuse).found, 2);
     cache_free(cache);
 }
 
-static void a_finished_dataset_makes_room_for_the_next(void **state)
+static void a_finished_dataset_is_evicted_for_the_next(void **state)
 {
     static const uint32_t sizes[] = {DATASET / 4, DATASET, 2 * DATASET};
 
@@ -150,8 +150,8 @@ static void a_finished_dataset_makes_room_for_the_next(void **state)
     }
 }
 
-/* However small the next one is: then nothing but its own reads tells the time. */
-static void a_small_dataset_finds_room_after_a_large_one(void **state)
+/* However small the new dataset is. Only its own reads advance the policy's clock. */
+static void a_small_dataset_is_cached_after_a_large_one(void **state)
 {
     static const uint32_t sizes[] = {1, 100, 1500};
 
@@ -170,14 +170,14 @@ static void a_small_dataset_finds_room_after_a_large_one(void **state)
     }
 }
 
-static void two_datasets_share(void **state)
+static void two_datasets_share_the_cache_evenly(void **state)
 {
     struct cache *cache = cache_new(POLICY_AUTO, DATASET / 2);
     uint32_t hits[2] = {0};
 
     (void)state;
     for (uint32_t epoch = 0; epoch < 5; epoch++) {
-        /* Both in one order: that of two jobs at the same time. */
+        /* Interleave both datasets, as two concurrent jobs would. */
         shuffle(cache, 0, 2 * DATASET);
         for (uint32_t i = 0; i < 2 * DATASET; i++) {
             hits[cache->order[i] / DATASET] += read_file(cache, cache->order[i]) && epoch >= 2;
@@ -188,22 +188,22 @@ static void two_datasets_share(void **state)
     cache_free(cache);
 }
 
-/* Three datasets, read in one order. The second and the third have parts of the cache of their own. */
-struct parted {
+/* Three datasets with interleaved reads. The second and third have their own cache parts. */
+struct partitioned {
     uint32_t files[3];
     struct part_rule rules[3];
-    double hits[3]; /* out, in percent */
+    double hits[3]; /* output: hit rates in percent */
 };
 
-static void read_parted(struct parted *parted)
+static void read_partitioned(struct partitioned *partitioned)
 {
     struct cache *cache = cache_new(POLICY_AUTO, DATASET);
     uint32_t all = 0, hits[3] = {0}, reads[3] = {0};
 
     assert_true(cache_parts_add(&cache->parts) && cache_parts_add(&cache->parts));
     for (uint32_t part = 0; part < 3; part++) {
-        cache_parts_set_rule(&cache->parts, part, &parted->rules[part]);
-        for (uint32_t i = 0; i < parted->files[part]; i++) {
+        cache_parts_set_rule(&cache->parts, part, &partitioned->rules[part]);
+        for (uint32_t i = 0; i < partitioned->files[part]; i++) {
             cache->nodes[all++].part = (uint8_t)part;
         }
     }
@@ -217,39 +217,39 @@ static void read_parted(struct parted *parted)
         }
     }
     for (uint32_t part = 0; part < 3; part++) {
-        parted->hits[part] = 100.0 * hits[part] / reads[part];
+        partitioned->hits[part] = 100.0 * hits[part] / reads[part];
     }
     cache_free(cache);
 }
 
-/* Each as if it had a cache for itself, however large the others are. */
+/* Each dataset behaves as if it had its own cache, however large the others are. */
 static void datasets_get_their_parts(void **state)
 {
-    struct parted parted = {
+    struct partitioned partitioned = {
         .files = {2 * DATASET, DATASET, DATASET},
         .rules = {{POLICY_AUTO, 0, 0}, {POLICY_AUTO, 1, 20}, {POLICY_AUTO, 2, 50}}};
 
     (void)state;
-    read_parted(&parted);
-    assert_near(parted.hits[0], 15, 1); /* it has the rest, 30 */
-    assert_near(parted.hits[1], 20, 1);
-    assert_near(parted.hits[2], 50, 1);
+    read_partitioned(&partitioned);
+    assert_near(partitioned.hits[0], 15, 1); /* it gets the remaining 30 % of the cache */
+    assert_near(partitioned.hits[1], 20, 1);
+    assert_near(partitioned.hits[2], 50, 1);
 }
 
-static void what_a_dataset_leaves_of_its_part_is_for_the_others(void **state)
+static void unused_space_of_a_part_goes_to_other_datasets(void **state)
 {
-    struct parted parted = {
+    struct partitioned partitioned = {
         .files = {DATASET, DATASET / 10, DATASET / 10},
         .rules = {{POLICY_AUTO, 0, 0}, {POLICY_AUTO, 1, 20}, {POLICY_AUTO, 2, 50}}};
 
     (void)state;
-    read_parted(&parted);
-    assert_near(parted.hits[0], 80, 1);
-    assert_near(parted.hits[1], 100, 1);
-    assert_near(parted.hits[2], 100, 1);
+    read_partitioned(&partitioned);
+    assert_near(partitioned.hits[0], 80, 1);
+    assert_near(partitioned.hits[1], 100, 1);
+    assert_near(partitioned.hits[2], 100, 1);
 }
 
-/* --- Several workers, each with a part of the readers --- */
+/* --- Several workers, each serving some of the readers --- */
 
 #define WORKERS_MAX 24u
 
@@ -259,7 +259,7 @@ struct cluster {
     uint64_t random;
 };
 
-static struct cache *holder(const struct cluster *cluster, uint32_t file)
+static struct cache *find_holder(const struct cluster *cluster, uint32_t file)
 {
     for (uint32_t i = 0; i < cluster->count; i++) {
         if (cluster->caches[i]->nodes[file].member) {
@@ -269,23 +269,24 @@ static struct cache *holder(const struct cluster *cluster, uint32_t file)
     return NULL;
 }
 
-/* The reader's worker has read what another one has. As store_admits() and its callers do it. */
-static void take_copy(struct cache *cache, uint32_t file)
+/* Decide whether the reader's worker keeps a copy of a file that it read from another worker.
+ * Mirrors store_admits() and its callers. */
+static void admit_copy(struct cache *cache, uint32_t file)
 {
-    bool often = reuse_is_hot(cache->reuse, file);
+    bool hot = reuse_is_hot(cache->reuse, file);
 
     if (policy_count(cache->policy) == cache->capacity) {
-        cache->nodes[file].doubled = !often;
-        if (!often && !policy_replaces(cache->policy, &cache->nodes[file])) {
+        cache->nodes[file].doubled = !hot;
+        if (!hot && !policy_replaces(cache->policy, &cache->nodes[file])) {
             return;
         }
         policy_evict(cache->policy, policy_coldest(cache->policy));
     }
-    cache->nodes[file].doubled = !often;
+    cache->nodes[file].doubled = !hot;
     policy_insert(cache->policy, &cache->nodes[file]);
 }
 
-/* Returns the percentage that no worker had. */
+/* Read one epoch across the cluster. Return the percentage of reads that some worker had cached. */
 static double read_epoch_together(struct cluster *cluster, uint32_t first, uint32_t count)
 {
     struct cache *order = cluster->caches[0];
@@ -295,14 +296,14 @@ static double read_epoch_together(struct cluster *cluster, uint32_t first, uint3
     for (uint32_t i = 0; i < count; i++) {
         uint32_t file = order->order[i];
         struct cache *cache = cluster->caches[hash_u64(++cluster->random) % cluster->count];
-        struct cache *other = cache->nodes[file].member ? NULL : holder(cluster, file);
+        struct cache *other = cache->nodes[file].member ? NULL : find_holder(cluster, file);
 
         if (other == NULL) {
             cache->nodes[file].doubled = cache->nodes[file].member && cache->nodes[file].doubled;
             hits += read_file(cache, file);
         } else {
             hits += read_file(other, file);
-            take_copy(cache, file);
+            admit_copy(cache, file);
         }
     }
     return 100.0 * hits / count;
@@ -325,7 +326,7 @@ static void cluster_deinit(struct cluster *cluster)
     }
 }
 
-static void workers_together_get_the_share_of_their_caches(void **state)
+static void cluster_hit_rate_equals_the_cached_fraction(void **state)
 {
     static const unsigned shares[] = {10, 25, 50, 75, 90, 100, 110, 150, 250};
 
@@ -344,8 +345,8 @@ static void workers_together_get_the_share_of_their_caches(void **state)
     }
 }
 
-/* Each sees all reads of what it has, and hardly any of the rest. */
-static void many_workers_get_their_share_too(void **state)
+/* Each worker sees all reads of the files it has, and hardly any of the others. */
+static void hit_rate_holds_with_many_workers(void **state)
 {
     const uint32_t files = FILES / 2;
     struct cluster cluster;
@@ -362,8 +363,8 @@ static void many_workers_get_their_share_too(void **state)
     cluster_deinit(&cluster);
 }
 
-/* The room that copies have is there for others. */
-static void copies_make_room_for_another_dataset(void **state)
+/* Space taken by duplicates is available to other files. */
+static void duplicates_are_evicted_for_another_dataset(void **state)
 {
     struct cluster cluster;
 
@@ -372,15 +373,16 @@ static void copies_make_room_for_another_dataset(void **state)
     for (int epoch = 1; epoch <= 4; epoch++) {
         (void)read_epoch_together(&cluster, 0, DATASET / 2);
     }
-    for (int epoch = 5; epoch <= 6; epoch++) { /* both from now on */
+    for (int epoch = 5; epoch <= 6; epoch++) { /* both datasets from now on */
         (void)read_epoch_together(&cluster, 0, DATASET);
     }
     assert_near(read_epoch_together(&cluster, 0, DATASET), 100, 1);
     cluster_deinit(&cluster);
 }
 
-/* Few files are read often, most seldom: LRU is good at that. @wonders: between them others are read, each once. */
-static double read_by_zipf(enum policy_kind kind, size_t capacity, bool wonders)
+/* Return the hit rate for Zipf-distributed reads: a few files are hot and most are cold, which
+ * suits LRU. With @one_hit_wonders, mix in files that are read only once. */
+static double read_by_zipf(enum policy_kind kind, size_t capacity, bool one_hit_wonders)
 {
     struct cache *cache = cache_new(kind, capacity);
     double *sums = calloc(ZIPF_FILES, sizeof(*sums));
@@ -403,7 +405,7 @@ static double read_by_zipf(enum policy_kind kind, size_t capacity, bool wonders)
                 high = middle;
             }
         }
-        if (wonders && i % 6 == 0) {
+        if (one_hit_wonders && i % 6 == 0) {
             (void)read_file(cache, ZIPF_FILES + i / 6);
         }
         hit = read_file(cache, low);
@@ -415,7 +417,7 @@ static double read_by_zipf(enum policy_kind kind, size_t capacity, bool wonders)
     return 100.0 * hits / count;
 }
 
-static void favourites_are_found_as_by_lru(void **state)
+static void auto_matches_lru_on_zipf_reads(void **state)
 {
     (void)state;
     for (size_t capacity = 1000; capacity <= 16000; capacity *= 4) {
@@ -424,7 +426,7 @@ static void favourites_are_found_as_by_lru(void **state)
     }
 }
 
-static void who_reads_everything_once_drives_out_no_favourites(void **state)
+static void a_scan_does_not_evict_hot_files(void **state)
 {
     struct cache *cache = cache_new(POLICY_AUTO, 5000);
     uint32_t hits = 0, count = 0;
@@ -444,32 +446,32 @@ static void who_reads_everything_once_drives_out_no_favourites(void **state)
     cache_free(cache);
 }
 
-static void new_favourites_find_room_in_the_midst_of_epochs(void **state)
+static void new_hot_files_are_admitted_during_epochs(void **state)
 {
     struct cache *cache = cache_new(POLICY_AUTO, DATASET / 2);
-    uint32_t hits = 0, favourite_hits = 0, count = 0;
+    uint32_t hits = 0, hot_hits = 0, count = 0;
 
     (void)state;
     for (int epoch = 0; epoch < 3; epoch++) {
         (void)read_epoch(cache, 0, DATASET);
     }
     for (int epoch = 0; epoch < 2; epoch++) {
-        hits = favourite_hits = count = 0;
+        hits = hot_hits = count = 0;
         shuffle(cache, 0, DATASET);
         for (uint32_t i = 0; i < DATASET; i++) {
             hits += read_file(cache, cache->order[i]);
             if (i % 4 == 0) {
-                favourite_hits += read_file(cache, DATASET + (uint32_t)(next_random(cache) % 200));
+                hot_hits += read_file(cache, DATASET + (uint32_t)(next_random(cache) % 200));
                 count++;
             }
         }
     }
     assert_near(100.0 * hits / DATASET, 49, 1.5);
-    assert_true(100.0 * favourite_hits / count > 95);
+    assert_true(100.0 * hot_hits / count > 95);
     cache_free(cache);
 }
 
-static void s3fifo_beats_lru_among_what_is_read_once(void **state)
+static void s3fifo_beats_lru_with_one_hit_wonders(void **state)
 {
     (void)state;
     for (size_t capacity = 1000; capacity <= 4000; capacity *= 4) {
@@ -479,8 +481,8 @@ static void s3fifo_beats_lru_among_what_is_read_once(void **state)
     }
 }
 
-/* Also of a dataset that is too large to be known again, where auto finds nothing. */
-static void epoch_gets_the_share_from_the_second_epoch_on(void **state)
+/* Even for a dataset too large for reuse detection, where the auto policy gets no hits. */
+static void epoch_policy_hits_from_the_second_epoch(void **state)
 {
     static const uint32_t sizes[][2] = {{2000, DATASET}, {18000, DATASET}, {2000, 100000}};
 
@@ -496,7 +498,7 @@ static void epoch_gets_the_share_from_the_second_epoch_on(void **state)
     }
 }
 
-static void epoch_gives_up_a_finished_dataset(void **state)
+static void epoch_policy_evicts_a_finished_dataset(void **state)
 {
     struct cache *cache = cache_new(POLICY_EPOCH, DATASET / 2);
 
@@ -508,7 +510,7 @@ static void epoch_gives_up_a_finished_dataset(void **state)
     cache_free(cache);
 }
 
-/* In the same order each time, which is the worst for lru. */
+/* Read the dataset in a fixed order, which is the worst case for LRU. */
 static double read_cycle(struct cache *cache)
 {
     uint32_t hits = 0;
@@ -539,32 +541,32 @@ static void a_full_cache_follows_a_change_of_policy(void **state)
 
 static void each_part_has_its_policy(void **state)
 {
-    struct parted parted = {
+    struct partitioned partitioned = {
         .files = {DATASET, DATASET / 5 - 100, DATASET},
         .rules = {{POLICY_LRU, 0, 0}, {POLICY_LRFU, 1, 20}, {POLICY_EPOCH, 2, 30}}};
 
     (void)state;
-    read_parted(&parted);
-    assert_near(parted.hits[0], 15.3, 1);
-    assert_near(parted.hits[1], 100, 0.1);
-    assert_near(parted.hits[2], 30, 1);
+    read_partitioned(&partitioned);
+    assert_near(partitioned.hits[0], 15.3, 1);
+    assert_near(partitioned.hits[1], 100, 0.1);
+    assert_near(partitioned.hits[2], 30, 1);
 }
 
-/* The third lies in the second one's path, and takes nothing from the first. */
-static void without_a_percent_room_is_shared_as_the_reads_are(void **state)
+/* The third dataset is below the second one's path and takes no space from the first. */
+static void parts_of_one_pool_share_space_by_their_reads(void **state)
 {
-    struct parted parted = {
+    struct partitioned partitioned = {
         .files = {DATASET, DATASET / 2, DATASET / 2},
         .rules = {{POLICY_AUTO, 0, 0}, {POLICY_EPOCH, 1, 50}, {POLICY_LRU, 1, 50}}};
 
     (void)state;
-    read_parted(&parted);
-    assert_near(parted.hits[0], 50, 1);
-    assert_near(parted.hits[1], 50, 2);
-    assert_near(parted.hits[2], 15.3, 2);
+    read_partitioned(&partitioned);
+    assert_near(partitioned.hits[0], 50, 1);
+    assert_near(partitioned.hits[1], 50, 2);
+    assert_near(partitioned.hits[2], 15.3, 2);
 }
 
-static void what_epoch_keeps_gives_way_when_nobody_reads_it(void **state)
+static void epoch_policy_yields_space_when_no_longer_read(void **state)
 {
     struct cache *cache = cache_new(POLICY_AUTO, DATASET / 2);
 
@@ -583,7 +585,7 @@ static void what_epoch_keeps_gives_way_when_nobody_reads_it(void **state)
     cache_free(cache);
 }
 
-static void nothing_is_admitted_in_the_place_of_what_is_open(void **state)
+static void an_open_file_is_not_replaced(void **state)
 {
     struct cache *cache = cache_new(POLICY_AUTO, DATASET / 2);
     const struct policy_node added = {.part = 1, .bytes = 1000};
@@ -608,27 +610,27 @@ static void nothing_is_admitted_in_the_place_of_what_is_open(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(epochs_get_the_share_of_the_cache),
-        cmocka_unit_test(epochs_get_little_of_lru),
-        cmocka_unit_test(a_finished_dataset_makes_room_for_the_next),
-        cmocka_unit_test(a_small_dataset_finds_room_after_a_large_one),
-        cmocka_unit_test(two_datasets_share),
-        cmocka_unit_test(s3fifo_beats_lru_among_what_is_read_once),
-        cmocka_unit_test(epoch_gets_the_share_from_the_second_epoch_on),
-        cmocka_unit_test(epoch_gives_up_a_finished_dataset),
+        cmocka_unit_test(epoch_hit_rate_equals_the_cached_fraction),
+        cmocka_unit_test(lru_has_a_low_hit_rate_on_epochs),
+        cmocka_unit_test(a_finished_dataset_is_evicted_for_the_next),
+        cmocka_unit_test(a_small_dataset_is_cached_after_a_large_one),
+        cmocka_unit_test(two_datasets_share_the_cache_evenly),
+        cmocka_unit_test(s3fifo_beats_lru_with_one_hit_wonders),
+        cmocka_unit_test(epoch_policy_hits_from_the_second_epoch),
+        cmocka_unit_test(epoch_policy_evicts_a_finished_dataset),
         cmocka_unit_test(a_full_cache_follows_a_change_of_policy),
         cmocka_unit_test(each_part_has_its_policy),
-        cmocka_unit_test(nothing_is_admitted_in_the_place_of_what_is_open),
-        cmocka_unit_test(without_a_percent_room_is_shared_as_the_reads_are),
-        cmocka_unit_test(what_epoch_keeps_gives_way_when_nobody_reads_it),
+        cmocka_unit_test(an_open_file_is_not_replaced),
+        cmocka_unit_test(parts_of_one_pool_share_space_by_their_reads),
+        cmocka_unit_test(epoch_policy_yields_space_when_no_longer_read),
         cmocka_unit_test(datasets_get_their_parts),
-        cmocka_unit_test(what_a_dataset_leaves_of_its_part_is_for_the_others),
-        cmocka_unit_test(workers_together_get_the_share_of_their_caches),
-        cmocka_unit_test(many_workers_get_their_share_too),
-        cmocka_unit_test(copies_make_room_for_another_dataset),
-        cmocka_unit_test(favourites_are_found_as_by_lru),
-        cmocka_unit_test(new_favourites_find_room_in_the_midst_of_epochs),
-        cmocka_unit_test(who_reads_everything_once_drives_out_no_favourites),
+        cmocka_unit_test(unused_space_of_a_part_goes_to_other_datasets),
+        cmocka_unit_test(cluster_hit_rate_equals_the_cached_fraction),
+        cmocka_unit_test(hit_rate_holds_with_many_workers),
+        cmocka_unit_test(duplicates_are_evicted_for_another_dataset),
+        cmocka_unit_test(auto_matches_lru_on_zipf_reads),
+        cmocka_unit_test(new_hot_files_are_admitted_during_epochs),
+        cmocka_unit_test(a_scan_does_not_evict_hot_files),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,19 +14,19 @@ struct fixture {
     struct policy_node nodes[NODES];
 };
 
-static void change(struct fixture *fixture, enum policy_kind kind)
+static void set_policy(struct fixture *fixture, enum policy_kind kind)
 {
     cache_parts_set_rule(&fixture->parts, 0, &(struct part_rule){.kind = kind});
 }
 
-static void begin(struct fixture *fixture, enum policy_kind kind, double step)
+static void setup(struct fixture *fixture, enum policy_kind kind, double step)
 {
     struct policy_options options = {.step_factor = step, .attenuation_factor = 2.0};
 
     memset(fixture, 0, sizeof(*fixture));
     assert_true(cache_parts_add(&fixture->parts));
     fixture->reuse = fixture->parts.at[0].reuse;
-    change(fixture, kind);
+    set_policy(fixture, kind);
     for (unsigned i = 0; i < NODES; i++) {
         fixture->nodes[i] = (struct policy_node){.key = policy_key(i), .bytes = 1000};
     }
@@ -35,7 +35,7 @@ static void begin(struct fixture *fixture, enum policy_kind kind, double step)
     assert_non_null(fixture->policy);
 }
 
-static void end(struct fixture *fixture)
+static void teardown(struct fixture *fixture)
 {
     policy_free(fixture->policy);
     cache_parts_deinit(&fixture->parts);
@@ -48,12 +48,12 @@ static int coldest(struct fixture *fixture)
     return node == NULL ? -1 : (int)(node - fixture->nodes);
 }
 
-static void lru_gives_up_what_was_accessed_longest_ago(void **state)
+static void lru_evicts_the_least_recently_used_node(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, POLICY_LRU, 0);
+    setup(&fixture, POLICY_LRU, 0);
     for (int i = 0; i < 3; i++) {
         policy_insert(fixture.policy, &fixture.nodes[i]);
     }
@@ -62,9 +62,9 @@ static void lru_gives_up_what_was_accessed_longest_ago(void **state)
     assert_int_equal(coldest(&fixture), 1);
     policy_remove(fixture.policy, &fixture.nodes[1]);
     assert_int_equal(coldest(&fixture), 2);
-    policy_access(fixture.policy, &fixture.nodes[1]); /* no member: nothing happens */
+    policy_access(fixture.policy, &fixture.nodes[1]); /* not a member: no effect */
     assert_int_equal(policy_count(fixture.policy), 2);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void lrfu_of_step_zero_counts_accesses(void **state)
@@ -72,7 +72,7 @@ static void lrfu_of_step_zero_counts_accesses(void **state)
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, POLICY_LRFU, 0);
+    setup(&fixture, POLICY_LRFU, 0);
     for (int i = 0; i < NODES; i++) {
         policy_insert(fixture.policy, &fixture.nodes[i]);
     }
@@ -88,7 +88,7 @@ static void lrfu_of_step_zero_counts_accesses(void **state)
         policy_remove(fixture.policy, &fixture.nodes[at]);
     }
     assert_null(policy_coldest(fixture.policy));
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void lrfu_of_step_one_is_nearly_lru(void **state)
@@ -96,7 +96,7 @@ static void lrfu_of_step_one_is_nearly_lru(void **state)
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, POLICY_LRFU, 1);
+    setup(&fixture, POLICY_LRFU, 1);
     for (int i = 0; i < 4; i++) {
         policy_insert(fixture.policy, &fixture.nodes[i]);
     }
@@ -108,10 +108,10 @@ static void lrfu_of_step_one_is_nearly_lru(void **state)
         policy_access(fixture.policy, &fixture.nodes[i]);
     }
     assert_int_equal(coldest(&fixture), 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void what_is_set_aside_comes_back_in_its_rank(void **state)
+static void nodes_set_aside_are_restored_in_order(void **state)
 {
     static const enum policy_kind kinds[] = {POLICY_LRU, POLICY_LRFU, POLICY_S3FIFO};
 
@@ -119,20 +119,20 @@ static void what_is_set_aside_comes_back_in_its_rank(void **state)
     for (size_t k = 0; k < 3; k++) {
         struct fixture fixture;
 
-        begin(&fixture, kinds[k], 0.25);
+        setup(&fixture, kinds[k], 0.25);
         for (int i = 0; i < 6; i++) {
             policy_insert(fixture.policy, &fixture.nodes[i]);
         }
         policy_set_aside(fixture.policy, &fixture.nodes[0]);
         policy_set_aside(fixture.policy, &fixture.nodes[1]);
         assert_int_equal(coldest(&fixture), 2);
-        policy_remove(fixture.policy, &fixture.nodes[1]); /* also from aside */
+        policy_remove(fixture.policy, &fixture.nodes[1]); /* works while it is set aside */
         policy_remove(fixture.policy, &fixture.nodes[2]);
         policy_restore_aside(fixture.policy);
         assert_int_equal(coldest(&fixture), 0);
         policy_remove(fixture.policy, &fixture.nodes[0]);
         assert_int_equal(coldest(&fixture), 3);
-        end(&fixture);
+        teardown(&fixture);
     }
 }
 
@@ -145,38 +145,38 @@ static void class_names_of_all_releases_are_known(void **state)
     assert_int_equal(policy_kind_parse("PartialLRUEvictor"), POLICY_LRU);
 }
 
-static void nothing_is_replaced_where_nothing_can_go(void **state)
+static void an_empty_policy_replaces_nothing(void **state)
 {
     struct fixture fixture;
     struct policy_node added = {0};
 
     (void)state;
-    begin(&fixture, POLICY_AUTO, 0);
+    setup(&fixture, POLICY_AUTO, 0);
     assert_false(policy_replaces(fixture.policy, &added));
     policy_insert(fixture.policy, &fixture.nodes[0]);
     assert_true(policy_replaces(fixture.policy, &added));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void what_goes_to_another_tier_stays_as_old_as_it_is(void **state)
+static void a_node_keeps_its_age_in_another_tier(void **state)
 {
     struct fixture fixture;
     struct policy_options options = {0};
     struct policy *below;
 
     (void)state;
-    begin(&fixture, POLICY_AUTO, 0);
+    setup(&fixture, POLICY_AUTO, 0);
     options.parts = &fixture.parts;
     below = policy_new(&options);
     assert_non_null(below);
     policy_insert(fixture.policy, &fixture.nodes[0]);
-    assert_int_equal(reuse_note(fixture.reuse, 7, false).reads, 1); /* time passes */
+    assert_int_equal(reuse_note(fixture.reuse, 7, false).reads, 1); /* advance the clock */
     policy_hand_over(fixture.policy, below, &fixture.nodes[0]);
     assert_int_equal(policy_count(fixture.policy), 0);
     assert_ptr_equal(policy_coldest(below), &fixture.nodes[0]);
     assert_int_equal(fixture.nodes[0].time, 0);
     policy_free(below);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void insert_all(struct fixture *fixture, int count)
@@ -186,7 +186,7 @@ static void insert_all(struct fixture *fixture, int count)
     }
 }
 
-/* After other things were read. */
+/* Access @node again, after reads of other files. */
 static void read_again(struct fixture *fixture, int node)
 {
     for (int i = 0; i < 2; i++) {
@@ -204,14 +204,14 @@ static int evict(struct fixture *fixture)
     return node;
 }
 
-static void s3fifo_gives_up_what_was_read_once(void **state)
+static void s3fifo_evicts_nodes_read_once_first(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, POLICY_S3FIFO, 0);
+    setup(&fixture, POLICY_S3FIFO, 0);
     insert_all(&fixture, 20);
-    policy_access(fixture.policy, &fixture.nodes[1]); /* its next page */
+    policy_access(fixture.policy, &fixture.nodes[1]); /* next page of the same read */
     read_again(&fixture, 0);
     read_again(&fixture, 2);
     assert_int_equal(evict(&fixture), 1);
@@ -221,15 +221,15 @@ static void s3fifo_gives_up_what_was_read_once(void **state)
     read_again(&fixture, 0); /* one more round in the main queue */
     assert_int_equal(evict(&fixture), 2);
     assert_int_equal(evict(&fixture), 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void s3fifo_knows_what_it_has_evicted(void **state)
+static void s3fifo_remembers_evicted_nodes(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, POLICY_S3FIFO, 0);
+    setup(&fixture, POLICY_S3FIFO, 0);
     insert_all(&fixture, 5);
     assert_int_equal(evict(&fixture), 0);
     policy_remove(fixture.policy, &fixture.nodes[1]); /* freed, or pinned */
@@ -239,10 +239,10 @@ static void s3fifo_knows_what_it_has_evicted(void **state)
     }
     assert_int_equal(evict(&fixture), 1);
     assert_int_equal(evict(&fixture), 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void ghosts_are_the_last_ones_and_not_too_many(void **state)
+static void ghosts_are_recent_and_bounded(void **state)
 {
     struct ghosts ghosts = {0};
     unsigned known = 0;
@@ -264,30 +264,30 @@ static void ghosts_are_the_last_ones_and_not_too_many(void **state)
     ghosts_deinit(&ghosts);
 }
 
-static void what_is_read_after_a_change_goes_last(void **state)
+static void a_node_read_after_a_policy_change_is_evicted_last(void **state)
 {
     (void)state;
     for (unsigned pair = 0; pair < POLICY_KINDS * POLICY_KINDS; pair++) {
         struct fixture fixture;
 
-        begin(&fixture, pair / POLICY_KINDS, 0.25);
+        setup(&fixture, pair / POLICY_KINDS, 0.25);
         insert_all(&fixture, 4);
-        change(&fixture, pair % POLICY_KINDS);
+        set_policy(&fixture, pair % POLICY_KINDS);
         read_again(&fixture, 0);
         for (int i = 1; i <= 4; i++) {
             assert_int_equal(evict(&fixture), i % 4);
         }
-        end(&fixture);
+        teardown(&fixture);
     }
 }
 
-static void do_something(struct fixture *fixture, uint64_t random)
+static void apply_random_operation(struct fixture *fixture, uint64_t random)
 {
     int number = (int)((random >> 8) % NODES);
     struct policy_node *node = &fixture->nodes[number];
 
     if (random % 64 == 0) {
-        change(fixture, (unsigned)number % POLICY_KINDS);
+        set_policy(fixture, (unsigned)number % POLICY_KINDS);
     } else if (!node->member) {
         node->doubled = number % 3 == 0;
         policy_insert(fixture->policy, node);
@@ -311,9 +311,9 @@ static void no_member_is_lost_however_the_policy_changes(void **state)
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, POLICY_AUTO, 0.25);
+    setup(&fixture, POLICY_AUTO, 0.25);
     for (uint64_t step = 1; step <= 50000; step++) {
-        do_something(&fixture, hash_u64(step));
+        apply_random_operation(&fixture, hash_u64(step));
         if (step % 1000 != 0) {
             continue;
         }
@@ -326,10 +326,10 @@ static void no_member_is_lost_however_the_policy_changes(void **state)
             assert_false(fixture.nodes[i].member);
         }
     }
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void the_property_takes_the_name_of_each_policy(void **state)
+static void the_property_accepts_each_policy_name(void **state)
 {
     const char *const *names = conf_property_find(CONF_ALLUXD_WORKER_CACHE_POLICY)->enum_values;
     enum policy_kind kind;
@@ -348,18 +348,18 @@ static void the_property_takes_the_name_of_each_policy(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lru_gives_up_what_was_accessed_longest_ago),
+        cmocka_unit_test(lru_evicts_the_least_recently_used_node),
         cmocka_unit_test(lrfu_of_step_zero_counts_accesses),
         cmocka_unit_test(lrfu_of_step_one_is_nearly_lru),
-        cmocka_unit_test(what_is_set_aside_comes_back_in_its_rank),
-        cmocka_unit_test(nothing_is_replaced_where_nothing_can_go),
-        cmocka_unit_test(what_goes_to_another_tier_stays_as_old_as_it_is),
-        cmocka_unit_test(s3fifo_gives_up_what_was_read_once),
-        cmocka_unit_test(s3fifo_knows_what_it_has_evicted),
-        cmocka_unit_test(ghosts_are_the_last_ones_and_not_too_many),
-        cmocka_unit_test(what_is_read_after_a_change_goes_last),
+        cmocka_unit_test(nodes_set_aside_are_restored_in_order),
+        cmocka_unit_test(an_empty_policy_replaces_nothing),
+        cmocka_unit_test(a_node_keeps_its_age_in_another_tier),
+        cmocka_unit_test(s3fifo_evicts_nodes_read_once_first),
+        cmocka_unit_test(s3fifo_remembers_evicted_nodes),
+        cmocka_unit_test(ghosts_are_recent_and_bounded),
+        cmocka_unit_test(a_node_read_after_a_policy_change_is_evicted_last),
         cmocka_unit_test(no_member_is_lost_however_the_policy_changes),
-        cmocka_unit_test(the_property_takes_the_name_of_each_policy),
+        cmocka_unit_test(the_property_accepts_each_policy_name),
         cmocka_unit_test(class_names_of_all_releases_are_known),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -30,7 +30,7 @@ static struct buf sample(void)
     return out;
 }
 
-static void what_is_encoded_comes_back(void **state)
+static void a_record_survives_a_round_trip(void **state)
 {
     struct buf bytes = sample(), storage = {0};
     struct record record;
@@ -51,12 +51,12 @@ static void what_is_encoded_comes_back(void **state)
     assert_int_equal(record.present[0], 0xa5);
     assert_int_equal(record.crcs[7], 0x01010101u * 7 + 7);
     assert_int_equal(record.crcs[18], 0x01010101u * 18 + 7);
-    assert_int_equal(record.crcs[1], 0); /* absent pages have none */
+    assert_int_equal(record.crcs[1], 0); /* absent pages have no checksum */
     buf_deinit(&bytes);
     buf_deinit(&storage);
 }
 
-static void a_record_cut_at_any_byte_is_refused(void **state)
+static void a_record_truncated_at_any_byte_is_rejected(void **state)
 {
     struct buf bytes = sample(), storage = {0};
     struct record record;
@@ -74,7 +74,7 @@ static void a_record_cut_at_any_byte_is_refused(void **state)
     buf_deinit(&storage);
 }
 
-static void a_flipped_bit_anywhere_is_seen(void **state)
+static void a_flipped_bit_anywhere_is_detected(void **state)
 {
     struct buf bytes = sample(), storage = {0};
     struct record record;
@@ -91,8 +91,8 @@ static void a_flipped_bit_anywhere_is_seen(void **state)
     buf_deinit(&storage);
 }
 
-/* A checksum proves only that it is what was written; numbers are checked all the same. */
-static void numbers_out_of_range_are_refused_with_a_good_checksum(void **state)
+/* A checksum only proves that the record is what was written, so fields are still validated. */
+static void out_of_range_fields_are_rejected_despite_a_valid_checksum(void **state)
 {
     static const struct {
         size_t offset;
@@ -127,10 +127,10 @@ static void numbers_out_of_range_are_refused_with_a_good_checksum(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_encoded_comes_back),
-        cmocka_unit_test(a_record_cut_at_any_byte_is_refused),
-        cmocka_unit_test(a_flipped_bit_anywhere_is_seen),
-        cmocka_unit_test(numbers_out_of_range_are_refused_with_a_good_checksum),
+        cmocka_unit_test(a_record_survives_a_round_trip),
+        cmocka_unit_test(a_record_truncated_at_any_byte_is_rejected),
+        cmocka_unit_test(a_flipped_bit_anywhere_is_detected),
+        cmocka_unit_test(out_of_range_fields_are_rejected_despite_a_valid_checksum),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Blocks by path. Blocks are small here, so that little is copied. */
+/* Tests of sharing blocks by path (short-circuit reads). Blocks are small to keep copies cheap. */
 #include "support.h"
 
 #include <pthread.h>
@@ -11,14 +11,14 @@
 
 #define PAGE_BYTES 4096u
 #define BLOCK_BYTES (4u * PAGE_BYTES)
-#define QUOTA_BLOCKS 16u /* block files lie in 14 of them */
+#define QUOTA_BLOCKS 16u /* block files fit within the first 14 */
 #define QUOTA "256KB"
 
 struct fixture {
     struct place place;
     struct sim_clock clock;
     struct store *store;
-    _Atomic int removed; /* blocks */
+    _Atomic int removed; /* number of blocks removed */
 };
 
 static void note_removed(void *context, uint64_t block_id)
@@ -39,7 +39,7 @@ static void open_store(struct fixture *fixture)
     assert_ok(store_set_pinned(fixture->store, NULL, 0, TEST_ERR));
 }
 
-/* With a lower tier, where nothing is to go because of block files. */
+/* Configure the block store. It has a lower tier, to check that block files push nothing down. */
 static void prepare(struct fixture *fixture, const char *more)
 {
     memset(fixture, 0, sizeof(*fixture));
@@ -56,7 +56,7 @@ static void prepare(struct fixture *fixture, const char *more)
                     "alluxio.worker.tieredstore.level1.dirs.quota=" QUOTA, more, NULL);
 }
 
-static void begin(struct fixture *fixture)
+static void setup(struct fixture *fixture)
 {
     prepare(fixture, NULL);
     open_store(fixture);
@@ -77,17 +77,17 @@ static size_t count_names(const struct fixture *fixture, const char *pattern)
     return count;
 }
 
-/* Block files, and names for clients. */
-static size_t count_left(const struct fixture *fixture)
+/* Count the block files and the links made for clients. */
+static size_t count_share_files(const struct fixture *fixture)
 {
     return count_names(fixture, "*/alluxioworker/.tmp_blocks/*") +
            count_names(fixture, "*/alluxioworker.shared/*");
 }
 
-static void end(struct fixture *fixture)
+static void teardown(struct fixture *fixture)
 {
     store_close(fixture->store);
-    assert_int_equal(count_left(fixture), 0);
+    assert_int_equal(count_share_files(fixture), 0);
     place_remove(&fixture->place);
 }
 
@@ -104,9 +104,9 @@ static void write_page(struct cache_file *file, uint32_t page, uint64_t seed)
     store_claim_end(&claim, NULL);
 }
 
-/* A use of it. */
-static struct cache_file *cache(struct fixture *fixture, uint64_t number, uint64_t length_bytes,
-                                uint64_t seed)
+/* Cache a whole file and return a reference, which the caller releases. */
+static struct cache_file *cache_whole(struct fixture *fixture, uint64_t number,
+                                      uint64_t length_bytes, uint64_t seed)
 {
     struct file_facts facts = {
         .file_id = id_file(number), .length_bytes = length_bytes, .block_size_bytes = BLOCK_BYTES};
@@ -132,7 +132,7 @@ static void check_share(const struct block_share *share, uint32_t sequence, size
         fill_pattern(want + i * PAGE_BYTES, PAGE_BYTES,
                      seed + sequence * (BLOCK_BYTES / PAGE_BYTES) + i);
     }
-    /* The first one is followed by the others. */
+    /* The file of the first block also contains the later blocks. */
     assert_int_equal(io_read(fd, got, length + (sequence > 0), 0), length);
     assert_memory_equal(want, got, length);
     (void)close(fd);
@@ -146,7 +146,8 @@ static bool is_copying(struct store *store)
     return copying;
 }
 
-/* False: it has no path. Afterwards the next block's copy is done, too. */
+/* Read a block by path and check it. Return false if it cannot be shared. Also waits for the
+ * background copy of the next block. */
 static bool read_block(struct cache_file *file, uint32_t sequence, uint64_t seed)
 {
     uint64_t length = piece_length(cache_file_facts(file).length_bytes, BLOCK_BYTES, sequence);
@@ -166,7 +167,7 @@ static uint64_t idle_blocks(const struct fixture *fixture)
     return store_idle_bytes(fixture->store) / BLOCK_BYTES;
 }
 
-static int64_t made(void)
+static int64_t copies_made(void)
 {
     return metric_value(store_metrics()->block_files_made);
 }
@@ -175,85 +176,85 @@ static void each_block_is_copied_once_and_the_first_one_never(void **state)
 {
     struct fixture fixture;
     struct cache_file *file;
-    int64_t before = made();
+    int64_t before = copies_made();
 
     (void)state;
-    begin(&fixture);
-    file = cache(&fixture, 1, 3 * BLOCK_BYTES + 5, 10);
+    setup(&fixture);
+    file = cache_whole(&fixture, 1, 3 * BLOCK_BYTES + 5, 10);
     assert_true(read_block(file, 0, 10));
-    assert_int_equal(made() - before, 0);
+    assert_int_equal(copies_made() - before, 0);
     assert_true(read_block(file, 1, 10));
-    assert_int_equal(made() - before, 2); /* the next one, too */
+    assert_int_equal(copies_made() - before, 2); /* the next block is copied too */
     for (uint32_t i = 0; i < 8; i++) {
         assert_true(read_block(file, i % 4, 10));
     }
     assert_false(read_block(file, 4, 10));
-    assert_int_equal(made() - before, 3);
+    assert_int_equal(copies_made() - before, 3);
     assert_int_equal(store_idle_bytes(fixture.store), 2 * BLOCK_BYTES + 5);
     assert_int_equal(store_tier_usage(fixture.store, 0).used_bytes, 3 * BLOCK_BYTES + 5);
-    assert_int_equal(count_left(&fixture), 3);
+    assert_int_equal(count_share_files(&fixture), 3);
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* Of three blocks, as by a load. How many copies were made of them? */
+/* Cache a file of three blocks as a load job does. Return the number of block files made. */
 static int64_t load(struct fixture *fixture, uint64_t number)
 {
     struct file_facts facts = {.file_id = id_file(number),
                                .length_bytes = 3 * BLOCK_BYTES,
                                .block_size_bytes = BLOCK_BYTES};
-    int64_t before = made();
+    int64_t before = copies_made();
     struct cache_file *file;
 
     assert_ok(store_obtain(fixture->store, &facts, &file, TEST_ERR));
     store_want(file);
-    store_put(cache(fixture, number, facts.length_bytes, 10));
+    store_put(cache_whole(fixture, number, facts.length_bytes, 10));
     wait_until(!is_copying(fixture->store));
     store_put(file);
-    return made() - before;
+    return copies_made() - before;
 }
 
-static void what_is_loaded_is_copied_at_once_where_such_readers_have_been(void **state)
+static void loaded_blocks_are_copied_eagerly_after_reads_by_path(void **state)
 {
     struct fixture fixture;
     struct cache_file *file;
     int64_t before;
 
     (void)state;
-    begin(&fixture);
+    setup(&fixture);
     assert_int_equal(load(&fixture, 1), 0);
     file = store_get(fixture.store, id_file(1));
     assert_true(read_block(file, 2, 10));
     store_put(file);
     assert_int_equal(load(&fixture, 2), 2);
-    before = made();
+    before = copies_made();
     file = store_get(fixture.store, id_file(2));
     assert_true(read_block(file, 1, 10) && read_block(file, 2, 10));
     store_put(file);
-    store_put(cache(&fixture, 3, 2 * BLOCK_BYTES, 10)); /* only read */
+    store_put(cache_whole(&fixture, 3, 2 * BLOCK_BYTES, 10)); /* read, not loaded */
     wait_until(!is_copying(fixture.store));
-    assert_int_equal(made(), before);
+    assert_int_equal(copies_made(), before);
     assert_int_equal(store_free_all(fixture.store), 0);
     store_run_once(fixture.store);
     sim_clock_advance_ms(&fixture.clock, 3600000);
     assert_int_equal(load(&fixture, 4), 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static _Atomic bool copiers_stand;
+static _Atomic bool copiers_blocked;
 
-static _Atomic unsigned standing;
+static _Atomic unsigned blocked_count;
 
-static void stand(struct pool_job *job)
+static void block_copier(struct pool_job *job)
 {
     (void)job;
-    standing++;
-    while (copiers_stand) {
+    blocked_count++;
+    while (copiers_blocked) {
         (void)usleep(1000);
     }
 }
 
-/* As Java's clients write it by short circuit: its room is needed twice for a moment. */
+/* Write a block as a Java client does by short circuit. This briefly needs twice its space. */
 static void write_block(struct fixture *fixture, uint64_t number, uint32_t sequence)
 {
     struct staging_options options = {.id = id_block(number, sequence),
@@ -268,82 +269,83 @@ static void write_block(struct fixture *fixture, uint64_t number, uint32_t seque
     assert_ok(staging_commit_block(written, options.id, &commit, &length, TEST_ERR));
 }
 
-static void a_copy_that_is_being_made_for_nobody_is_in_no_writers_way(void **state)
+static void a_speculative_copy_does_not_block_writers(void **state)
 {
     static struct pool_job jobs[STORE_COPIERS_MAX];
     struct fixture fixture;
     struct cache_file *file;
 
     (void)state;
-    begin(&fixture);
-    file = cache(&fixture, 1, 2 * BLOCK_BYTES, 10);
+    setup(&fixture);
+    file = cache_whole(&fixture, 1, 2 * BLOCK_BYTES, 10);
     assert_true(read_block(file, 1, 10));
     store_put(file);
-    copiers_stand = true;
+    copiers_blocked = true;
     for (unsigned i = 0; i < STORE_COPIERS_MAX; i++) {
-        jobs[i].run = stand;
+        jobs[i].run = block_copier;
         assert_ok(pool_submit(fixture.store->copiers, &jobs[i], TEST_ERR));
     }
-    wait_until(standing == STORE_COPIERS_MAX); /* else they fill the queue, and no copy is begun */
+    /* Otherwise these jobs fill the queue and no copy starts. */
+    wait_until(blocked_count == STORE_COPIERS_MAX);
     for (uint32_t i = 0; i < QUOTA_BLOCKS - 3; i++) {
         write_block(&fixture, 2, i);
     }
     assert_true(is_copying(fixture.store));
     store_run_once(fixture.store);
-    copiers_stand = false;
-    wait_until(!is_copying(fixture.store) && count_left(&fixture) == 0);
+    copiers_blocked = false;
+    wait_until(!is_copying(fixture.store) && count_share_files(&fixture) == 0);
     assert_int_equal(fixture.removed, 0);
     assert_int_equal(store_idle_bytes(fixture.store), 0);
     assert_int_equal(store_tier_usage(fixture.store, 0).used_bytes,
                      (QUOTA_BLOCKS - 1) * BLOCK_BYTES);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void who_does_not_wait_leaves_the_copy_to_the_next_one(void **state)
+static void a_copy_started_without_waiting_serves_a_later_open(void **state)
 {
     struct fixture fixture;
     struct block_share share = {0};
     struct cache_file *file;
 
     (void)state;
-    begin(&fixture);
-    file = cache(&fixture, 1, 2 * BLOCK_BYTES, 10);
+    setup(&fixture);
+    file = cache_whole(&fixture, 1, 2 * BLOCK_BYTES, 10);
     wait_until(block_share_open(file, 1, 0, &share, TEST_ERR) == ALX_OK);
     check_share(&share, 1, BLOCK_BYTES, 10);
     block_share_close(&share);
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void what_is_cached_takes_the_room_of_copies_at_once(void **state)
+static void cached_data_evicts_copies_immediately(void **state)
 {
     struct fixture fixture;
     struct cache_file *file, *other;
 
     (void)state;
-    begin(&fixture);
-    file = cache(&fixture, 1, 7 * BLOCK_BYTES, 10);
+    setup(&fixture);
+    file = cache_whole(&fixture, 1, 7 * BLOCK_BYTES, 10);
     for (uint32_t i = 1; i < 7; i++) {
         assert_true(read_block(file, i, 10));
     }
     assert_int_equal(idle_blocks(&fixture), 6);
-    store_put(cache(&fixture, 2, 3 * BLOCK_BYTES, 20));
+    store_put(cache_whole(&fixture, 2, 3 * BLOCK_BYTES, 20));
     assert_int_equal(idle_blocks(&fixture), 4);
     assert_true(read_block(file, 6, 10));
-    assert_false(read_block(file, 1, 10)); /* the oldest one has gone */
+    assert_false(read_block(file, 1, 10)); /* the oldest copy was evicted */
     store_put(file);
-    other = cache(&fixture, 3, 6 * BLOCK_BYTES, 30);
+    other = cache_whole(&fixture, 3, 6 * BLOCK_BYTES, 30);
     assert_int_equal(store_tier_usage(fixture.store, 0).used_bytes, QUOTA_BLOCKS * BLOCK_BYTES);
     assert_int_equal(idle_blocks(&fixture), 0);
-    wait_until(count_left(&fixture) == 0);
-    /* And nothing goes for a copy. */
+    wait_until(count_share_files(&fixture) == 0);
+    /* Nothing is evicted for a copy. */
     assert_false(read_block(other, 1, 30));
     assert_true(read_block(other, 0, 30));
     store_put(other);
     store_run_once(fixture.store);
     assert_int_equal(fixture.removed, 0);
     assert_int_equal(store_tier_usage(fixture.store, 1).used_bytes, 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void copies_stay_below_a_watermark(void **state)
@@ -354,65 +356,66 @@ static void copies_stay_below_a_watermark(void **state)
     (void)state;
     prepare(&fixture, "alluxio.worker.tieredstore.level0.watermark.high.ratio=0.75");
     open_store(&fixture);
-    file = cache(&fixture, 1, 9 * BLOCK_BYTES, 10);
+    file = cache_whole(&fixture, 1, 9 * BLOCK_BYTES, 10);
     assert_true(read_block(file, 1, 10));
     assert_false(read_block(file, 2, 10));
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_copy_goes_for_another_only_when_it_is_not_read_any_more(void **state)
+static void only_an_idle_copy_is_evicted_for_another(void **state)
 {
     struct fixture fixture;
     struct cache_file *file;
 
     (void)state;
-    begin(&fixture);
-    file = cache(&fixture, 1, 13 * BLOCK_BYTES, 10);
+    setup(&fixture);
+    file = cache_whole(&fixture, 1, 13 * BLOCK_BYTES, 10);
     assert_true(read_block(file, 1, 10));
     sim_clock_advance_ms(&fixture.clock, 59999);
     assert_false(read_block(file, 12, 10));
     sim_clock_advance_ms(&fixture.clock, 1);
     assert_true(read_block(file, 12, 10));
     assert_false(read_block(file, 1, 10));
-    assert_int_equal(count_left(&fixture), 1);
+    assert_int_equal(count_share_files(&fixture), 1);
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_reader_keeps_his_copy_when_the_file_changes(void **state)
+static void a_reader_keeps_its_copy_when_the_file_changes(void **state)
 {
     struct fixture fixture;
     struct block_share share = {0};
     struct cache_file *file;
 
     (void)state;
-    begin(&fixture);
-    file = cache(&fixture, 1, 3 * BLOCK_BYTES, 10);
+    setup(&fixture);
+    file = cache_whole(&fixture, 1, 3 * BLOCK_BYTES, 10);
     assert_ok(block_share_open(file, 1, DEADLINE_MS, &share, TEST_ERR));
     store_detach(file, "test");
     assert_false(read_block(file, 1, 10));
     store_put(file);
     wait_until(store_tier_usage(fixture.store, 0).used_bytes == BLOCK_BYTES);
-    file = cache(&fixture, 1, 3 * BLOCK_BYTES, 20);
+    file = cache_whole(&fixture, 1, 3 * BLOCK_BYTES, 20);
     assert_true(read_block(file, 1, 20));
     assert_true(read_block(file, 2, 20));
     store_discard(file, "test");
     store_put(file);
     check_share(&share, 1, BLOCK_BYTES, 10);
     block_share_close(&share);
-    wait_until(count_left(&fixture) == 0 && store_tier_usage(fixture.store, 0).used_bytes == 0);
-    end(&fixture);
+    wait_until(count_share_files(&fixture) == 0 &&
+               store_tier_usage(fixture.store, 0).used_bytes == 0);
+    teardown(&fixture);
 }
 
-static void a_copy_goes_with_its_block_and_does_not_move_with_it(void **state)
+static void a_copy_is_dropped_when_its_block_is_removed_or_moved(void **state)
 {
     struct fixture fixture;
     struct cache_file *file;
 
     (void)state;
-    begin(&fixture);
-    file = cache(&fixture, 1, 3 * BLOCK_BYTES, 10);
+    setup(&fixture);
+    file = cache_whole(&fixture, 1, 3 * BLOCK_BYTES, 10);
     assert_true(read_block(file, 1, 10));
     store_put(file);
     store_wait_unused(fixture.store, id_file(1), DEADLINE_MS);
@@ -424,7 +427,7 @@ static void a_copy_goes_with_its_block_and_does_not_move_with_it(void **state)
     assert_false(read_block(file, 1, 10));
     assert_true(read_block(file, 2, 10));
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void scrub_round(struct fixture *fixture)
@@ -438,7 +441,7 @@ static void scrub_round(struct fixture *fixture)
     } while (!found.round);
 }
 
-static void damage_lasts_no_longer_in_a_copy_than_in_its_block(void **state)
+static void corrupt_copies_are_dropped(void **state)
 {
     struct fixture fixture;
     struct block_share share = {0};
@@ -447,12 +450,12 @@ static void damage_lasts_no_longer_in_a_copy_than_in_its_block(void **state)
     uint8_t zeros[PAGE_BYTES] = {0};
 
     (void)state;
-    begin(&fixture);
-    file = cache(&fixture, 1, 2 * BLOCK_BYTES, 10);
+    setup(&fixture);
+    file = cache_whole(&fixture, 1, 2 * BLOCK_BYTES, 10);
     (void)snprintf(folder, sizeof(folder), "%s/tier", fixture.place.root);
     assert_true(find_cache_file(folder, 1, "", path));
 
-    /* Of the block, before it is copied; found by who sends it to a store. */
+    /* Corrupt the block before it is copied. The check made when persisting it detects that. */
     flip_bit(path, BLOCK_BYTES + PAGE_BYTES);
     assert_ok(block_share_open(file, 1, DEADLINE_MS, &share, TEST_ERR));
     block_share_close(&share);
@@ -463,14 +466,14 @@ static void damage_lasts_no_longer_in_a_copy_than_in_its_block(void **state)
     write_page(file, 5, 10);
     assert_true(read_block(file, 1, 10));
 
-    /* Of the copy alone. */
+    /* Corrupt only the copy. */
     assert_ok(block_share_open(file, 1, DEADLINE_MS, &share, TEST_ERR));
     flip_bit(share.path, 7);
     block_share_close(&share);
     scrub_round(&fixture);
     assert_true(read_block(file, 1, 10));
 
-    /* By a careless hand: the copy, then the cache file. */
+    /* Truncate the copy, then the cache file, as an operator might by mistake. */
     assert_ok(block_share_open(file, 1, DEADLINE_MS, &share, TEST_ERR));
     assert_int_equal(truncate(share.path, PAGE_BYTES), 0);
     block_share_close(&share);
@@ -481,10 +484,10 @@ static void damage_lasts_no_longer_in_a_copy_than_in_its_block(void **state)
     assert_int_equal(idle_blocks(&fixture), 0);
     assert_false(read_block(file, 1, 10));
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void nothing_is_copied_that_its_writer_may_still_change(void **state)
+static void a_file_open_for_writing_is_not_copied(void **state)
 {
     struct fixture fixture;
     struct staging_options options = {.id = id_file(1), .reserve_bytes = 2 * BLOCK_BYTES};
@@ -496,7 +499,7 @@ static void nothing_is_copied_that_its_writer_may_still_change(void **state)
     int fd;
 
     (void)state;
-    begin(&fixture);
+    setup(&fixture);
     assert_ok(staging_create(fixture.store, &options, &written, TEST_ERR));
     fd = open(staging_path(written), O_WRONLY | O_CLOEXEC);
     for (uint32_t page = 0; page < 2 * BLOCK_BYTES / PAGE_BYTES; page++) {
@@ -508,10 +511,10 @@ static void nothing_is_copied_that_its_writer_may_still_change(void **state)
     (void)close(fd);
     assert_true(read_block(file, 1, 10));
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_crash_leaves_nothing_after_the_next_start(void **state)
+static void a_restart_removes_block_files_left_by_a_crash(void **state)
 {
     struct fixture fixture;
     int status;
@@ -524,18 +527,18 @@ static void a_crash_leaves_nothing_after_the_next_start(void **state)
         struct block_share share = {0};
 
         open_store(&fixture);
-        _exit(block_share_open(cache(&fixture, 1, 2 * BLOCK_BYTES, 10), 1, DEADLINE_MS, &share,
-                               TEST_ERR) != ALX_OK);
+        _exit(block_share_open(cache_whole(&fixture, 1, 2 * BLOCK_BYTES, 10), 1, DEADLINE_MS,
+                               &share, TEST_ERR) != ALX_OK);
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_int_equal(status, 0);
-    assert_int_equal(count_left(&fixture), 2);
+    assert_int_equal(count_share_files(&fixture), 2);
     open_store(&fixture);
-    assert_int_equal(count_left(&fixture), 0);
-    end(&fixture);
+    assert_int_equal(count_share_files(&fixture), 0);
+    teardown(&fixture);
 }
 
-static void nothing_is_copied_on_a_disk_that_has_less_than_the_quota(void **state)
+static void nothing_is_copied_on_a_disk_smaller_than_the_quota(void **state)
 {
     struct fixture fixture;
     struct cache_file *file;
@@ -550,7 +553,7 @@ static void nothing_is_copied_on_a_disk_that_has_less_than_the_quota(void **stat
         skip();
     }
     open_store(&fixture);
-    file = cache(&fixture, 1, 2 * BLOCK_BYTES, 10);
+    file = cache_whole(&fixture, 1, 2 * BLOCK_BYTES, 10);
     assert_int_equal(mount(NULL, folder, NULL, MS_REMOUNT, "size=32m"), 0);
     assert_false(read_block(file, 1, 10));
     assert_int_equal(mount(NULL, folder, NULL, MS_REMOUNT, "size=128m"), 0);
@@ -563,7 +566,7 @@ static void nothing_is_copied_on_a_disk_that_has_less_than_the_quota(void **stat
 
 #define VERSIONS 50u
 
-/* Each version has a length of its own, which tells its content. */
+/* Each version has a distinct length, from which the reader derives the expected data. */
 static void *read_all_versions(void *context)
 {
     struct fixture *fixture = context;
@@ -586,7 +589,7 @@ static void *read_all_versions(void *context)
     return NULL;
 }
 
-static void nobody_gets_the_copy_of_another_version(void **state)
+static void readers_never_get_a_copy_of_another_version(void **state)
 {
     struct fixture fixture;
     pthread_t readers[3];
@@ -594,12 +597,12 @@ static void nobody_gets_the_copy_of_another_version(void **state)
     (void)state;
     prepare(&fixture, "alluxio.worker.tieredstore.level0.dirs.quota=64MB");
     open_store(&fixture);
-    store_put(cache(&fixture, 1, 4 * BLOCK_BYTES + 1, 1));
+    store_put(cache_whole(&fixture, 1, 4 * BLOCK_BYTES + 1, 1));
     for (unsigned i = 0; i < 3; i++) {
         assert_int_equal(pthread_create(&readers[i], NULL, read_all_versions, &fixture), 0);
     }
     for (uint32_t version = 2; version <= VERSIONS; version++) {
-        struct cache_file *file = cache(&fixture, 1, 4 * BLOCK_BYTES + version, version);
+        struct cache_file *file = cache_whole(&fixture, 1, 4 * BLOCK_BYTES + version, version);
         struct block_share share = {0};
 
         wait_until(block_share_open(file, 2, DEADLINE_MS, &share, TEST_ERR) == ALX_OK);
@@ -611,28 +614,30 @@ static void nobody_gets_the_copy_of_another_version(void **state)
         assert_int_equal(pthread_join(readers[i], NULL), 0);
     }
     assert_int_equal(store_free_all(fixture.store), 0);
-    wait_until(count_left(&fixture) == 0 && store_tier_usage(fixture.store, 0).used_bytes == 0);
+    wait_until(count_share_files(&fixture) == 0 &&
+               store_tier_usage(fixture.store, 0).used_bytes == 0);
     assert_int_equal(store_idle_bytes(fixture.store), 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_crash_leaves_nothing_after_the_next_start), /* before any thread */
+        /* before any thread starts */
+        cmocka_unit_test(a_restart_removes_block_files_left_by_a_crash),
         cmocka_unit_test(each_block_is_copied_once_and_the_first_one_never),
-        cmocka_unit_test(what_is_loaded_is_copied_at_once_where_such_readers_have_been),
-        cmocka_unit_test(a_copy_that_is_being_made_for_nobody_is_in_no_writers_way),
-        cmocka_unit_test(who_does_not_wait_leaves_the_copy_to_the_next_one),
-        cmocka_unit_test(what_is_cached_takes_the_room_of_copies_at_once),
+        cmocka_unit_test(loaded_blocks_are_copied_eagerly_after_reads_by_path),
+        cmocka_unit_test(a_speculative_copy_does_not_block_writers),
+        cmocka_unit_test(a_copy_started_without_waiting_serves_a_later_open),
+        cmocka_unit_test(cached_data_evicts_copies_immediately),
         cmocka_unit_test(copies_stay_below_a_watermark),
-        cmocka_unit_test(a_copy_goes_for_another_only_when_it_is_not_read_any_more),
-        cmocka_unit_test(a_reader_keeps_his_copy_when_the_file_changes),
-        cmocka_unit_test(a_copy_goes_with_its_block_and_does_not_move_with_it),
-        cmocka_unit_test(damage_lasts_no_longer_in_a_copy_than_in_its_block),
-        cmocka_unit_test(nothing_is_copied_that_its_writer_may_still_change),
-        cmocka_unit_test(nothing_is_copied_on_a_disk_that_has_less_than_the_quota),
-        cmocka_unit_test(nobody_gets_the_copy_of_another_version),
+        cmocka_unit_test(only_an_idle_copy_is_evicted_for_another),
+        cmocka_unit_test(a_reader_keeps_its_copy_when_the_file_changes),
+        cmocka_unit_test(a_copy_is_dropped_when_its_block_is_removed_or_moved),
+        cmocka_unit_test(corrupt_copies_are_dropped),
+        cmocka_unit_test(a_file_open_for_writing_is_not_copied),
+        cmocka_unit_test(nothing_is_copied_on_a_disk_smaller_than_the_quota),
+        cmocka_unit_test(readers_never_get_a_copy_of_another_version),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -25,7 +25,7 @@ struct notes {
 
 struct fixture {
     struct place place;
-    const struct clock *clock; /* NULL: the real one */
+    const struct clock *clock; /* NULL for the real clock */
     struct store *store;
     struct notes notes;
 };
@@ -64,7 +64,7 @@ static void set_quota(struct fixture *fixture, const char *quota)
                     "alluxio.worker.tieredstore.level0.alias=SSD", quota_text, NULL);
 }
 
-static void begin(struct fixture *fixture, const char *quota)
+static void setup(struct fixture *fixture, const char *quota)
 {
     memset(fixture, 0, sizeof(*fixture));
     log_set_level(LOG_LEVEL_ERROR);
@@ -73,7 +73,7 @@ static void begin(struct fixture *fixture, const char *quota)
     open_store(fixture);
 }
 
-/* Whatever has come and gone, they were counted. */
+/* Check that the block counter matches the blocks actually present. */
 static void check_block_count(struct store *store)
 {
     size_t cursor = 0, count = 0;
@@ -91,7 +91,7 @@ static void check_block_count(struct store *store)
     store_unlock(store);
 }
 
-static void end(struct fixture *fixture)
+static void teardown(struct fixture *fixture)
 {
     check_block_count(fixture->store);
     store_close(fixture->store);
@@ -111,7 +111,7 @@ static uint32_t page_length(struct cache_file *file, uint32_t page)
     return (uint32_t)piece_length(facts.length_bytes, facts.page_bytes, page);
 }
 
-/* Fill pages [first, first + count) of @file; false when there is no room. */
+/* Fill pages [first, first + count) of @file. Return false if there is no space. */
 static bool fill(struct cache_file *file, uint32_t first, uint32_t count)
 {
     uint8_t *data = malloc(MIB);
@@ -189,7 +189,7 @@ static void path_of(struct fixture *fixture, uint64_t number, char *out)
     assert_true(find_cache_file(folder, number, "", out));
 }
 
-/* --- Dormant files --- */
+/* --- Compact entries --- */
 
 static size_t compact_count(struct store *store)
 {
@@ -205,8 +205,8 @@ static size_t compact_count(struct store *store)
     return count;
 }
 
-/* Without what tells where it lies in memory. */
-static void copy_of(struct store *store, uint64_t number, struct cache_file *out)
+/* Copy the file's struct, clearing the fields that depend on its address. */
+static void snapshot_file(struct store *store, uint64_t number, struct cache_file *out)
 {
     struct cache_file *file = store_get(store, id_file(number));
 
@@ -233,7 +233,7 @@ static bool count_first_block(void *count, uint64_t block_id, const struct tier_
     return true;
 }
 
-static void a_compact_file_wakes_as_it_was(void **state)
+static void a_compact_entry_expands_unchanged(void **state)
 {
     const struct record_identity identity = {true, -7, 1766700000123, UINT64_MAX - 5};
     const int64_t pinned = (int64_t)id_file(2);
@@ -242,10 +242,10 @@ static void a_compact_file_wakes_as_it_was(void **state)
     unsigned blocks = 0;
 
     (void)state;
-    begin(&fixture, "64MB");
-    for (unsigned life = 0; life < 2; life++) {
+    setup(&fixture, "64MB");
+    for (unsigned run = 0; run < 2; run++) {
         for (uint64_t number = 1; number <= 3; number++) {
-            assert_true(life > 0 ||
+            assert_true(run > 0 ||
                         cache_whole(fixture.store, number, number == 3 ? MIB + 1 : 1000 * number));
             held = store_get(fixture.store, id_file(number));
             store_set_identity(held, &identity);
@@ -253,18 +253,18 @@ static void a_compact_file_wakes_as_it_was(void **state)
                 store_want(held);
                 assert_ok(store_set_pinned(fixture.store, &pinned, 1, TEST_ERR));
             }
-            copy_of(fixture.store, number, &before[number - 1]);
+            snapshot_file(fixture.store, number, &before[number - 1]);
             assert_int_equal(compact_count(fixture.store),
-                             life > 0 ? 1 + (number == 3) : number - 1);
+                             run > 0 ? 1 + (number == 3) : number - 1);
             before[number - 1].refs--;
             before[number - 1].uses--;
             store_put(held);
         }
         store_for_each_block(fixture.store, count_first_block, &blocks);
-        assert_int_equal(blocks, 3 * (life + 1));
+        assert_int_equal(blocks, 3 * (run + 1));
         for (uint64_t number = 1; number <= 3; number++) {
             assert_int_equal(compact_count(fixture.store), 2);
-            copy_of(fixture.store, number, &after);
+            snapshot_file(fixture.store, number, &after);
             assert_memory_equal(&after, &before[number - 1], sizeof(after));
         }
         store_close(fixture.store);
@@ -273,11 +273,11 @@ static void a_compact_file_wakes_as_it_was(void **state)
     held = store_get(fixture.store, id_file(1));
     check_page(held, 0);
     store_put(held);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* Nobody has told the worker that there is no more of it. */
-static void a_file_that_was_written_by_blocks_goes_compact_once_it_is_saved(void **state)
+/* The worker was never given the file's final length. */
+static void a_file_written_by_blocks_is_compacted_once_persisted(void **state)
 {
     const int64_t id = (int64_t)id_file(1);
     const struct staging_options options = {.id = id_block(1, 0), .reserve_bytes = 1000};
@@ -289,7 +289,7 @@ static void a_file_that_was_written_by_blocks_goes_compact_once_it_is_saved(void
     uint64_t length;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     fixture.store->open_max = 0;
     assert_ok(staging_create(fixture.store, &options, &written, TEST_ERR));
     assert_int_equal(truncate(staging_path(written), 1000), 0);
@@ -297,10 +297,10 @@ static void a_file_that_was_written_by_blocks_goes_compact_once_it_is_saved(void
     assert_int_equal(compact_count(fixture.store), 0);
     store_set_persisted(fixture.store, &id, 1);
     assert_int_equal(compact_count(fixture.store), 1);
-    copy_of(fixture.store, 1, &after);
+    snapshot_file(fixture.store, 1, &after);
     assert_false(after.length_exact);
     assert_int_equal(after.length_bytes, 1000);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void compact_files_are_evicted_in_their_order(void **state)
@@ -311,7 +311,7 @@ static void compact_files_are_evicted_in_their_order(void **state)
 
     (void)state;
     for (unsigned i = 0; i < 2; i++) {
-        begin(&fixture, "16MB");
+        setup(&fixture, "16MB");
         store_close(fixture.store);
         (void)snprintf(setting, sizeof(setting), "alluxio.worker.block.annotator.class=%s",
                        policies[i]);
@@ -332,13 +332,13 @@ static void compact_files_are_evicted_in_their_order(void **state)
         assert_int_equal(store_free_all(fixture.store), 0);
         store_run_once(fixture.store);
         assert_int_equal(used(fixture.store), 0);
-        end(&fixture);
+        teardown(&fixture);
     }
 }
 
 /* --- Reading and filling --- */
 
-static void a_later_block_that_was_written_apart_waits_for_its_room(void **state)
+static void committing_a_later_staged_block_waits_for_space(void **state)
 {
     const struct staging_commit commit = {.facts = {id_file(20), 0, 4 * MIB, NULL, 0},
                                           .unpersisted = true,
@@ -346,7 +346,7 @@ static void a_later_block_that_was_written_apart_waits_for_its_room(void **state
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, "16MB");
+    setup(&fixture, "16MB");
     for (uint64_t number = 1; number <= 15; number++) {
         assert_true(cache_whole(fixture.store, number, MIB));
     }
@@ -363,7 +363,7 @@ static void a_later_block_that_was_written_apart_waits_for_its_room(void **state
         (void)close(fd);
         assert_ok(staging_commit_block(written, options.id, &commit, &length, TEST_ERR));
     }
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void pages_are_absent_until_they_are_written(void **state)
@@ -373,7 +373,7 @@ static void pages_are_absent_until_they_are_written(void **state)
     struct cache_file *file;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
     assert_int_equal(cache_file_facts(file).page_count, 4);
     assert_int_equal(store_ready_bytes(file, 0, MIB), 0);
@@ -393,7 +393,7 @@ static void pages_are_absent_until_they_are_written(void **state)
         check_page(file, page);
     }
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 struct waiting {
@@ -402,7 +402,7 @@ struct waiting {
     enum alx_code code;
 };
 
-static void waited(struct page_waiter *waiter, const struct alx_error *error)
+static void on_page_done(struct page_waiter *waiter, const struct alx_error *error)
 {
     struct waiting *waiting = container_of(waiter, struct waiting, waiter);
 
@@ -410,20 +410,20 @@ static void waited(struct page_waiter *waiter, const struct alx_error *error)
     waiting->code = error == NULL ? ALX_OK : error->code;
 }
 
-static void who_waits_for_a_page_is_told_once_and_of_errors(void **state)
+static void page_waiters_are_notified_once_of_success_or_error(void **state)
 {
     struct fixture fixture;
     struct file_facts facts = facts_of(7, 2 * MIB);
     struct cache_file *file;
     struct page_claim claim, other;
-    struct waiting first = {.waiter.done = waited}, second = {.waiter.done = waited};
+    struct waiting first = {.waiter.done = on_page_done}, second = {.waiter.done = on_page_done};
     struct alx_error failure = {.code = ALX_UNAVAILABLE};
     uint8_t *data = calloc(1, MIB);
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
-    assert_false(store_wait(file, 0, &first.waiter)); /* nobody claims it */
+    assert_false(store_wait(file, 0, &first.waiter)); /* the page is not claimed */
     assert_true(store_claim(file, PAGE_ABSENT, 0, 2, &claim));
     assert_false(store_claim(file, PAGE_ABSENT, 0, 2, &other));
     assert_true(store_wait(file, 0, &first.waiter));
@@ -441,7 +441,7 @@ static void who_waits_for_a_page_is_told_once_and_of_errors(void **state)
     assert_int_equal(used(fixture.store), MIB);
     store_put(file);
     free(data);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void another_version_of_a_file_never_mixes_with_the_old_one(void **state)
@@ -455,7 +455,7 @@ static void another_version_of_a_file_never_mixes_with_the_old_one(void **state)
     uint8_t byte;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
     assert_ok(store_check_identity(file, &one, TEST_ERR));
     assert_true(fill(file, 0, 1));
@@ -463,7 +463,8 @@ static void another_version_of_a_file_never_mixes_with_the_old_one(void **state)
     assert_ok(cache_file_fd(file, &fd, TEST_ERR));
     assert_int_equal(store_check_identity(file, &two, &err), ALX_ABORTED);
     assert_true(cache_file_facts(file).detached);
-    /* Cached it is no more; what version it is stays known to who has read half of it. */
+    /* The file is no longer cached, but a reader that is halfway through still knows its
+     * version. */
     assert_int_equal(store_check_identity(file, &one, &err), ALX_ABORTED);
     assert_int_equal(err.posix, ESTALE);
     assert_int_equal(store_check_identity(file, &two, &err), ALX_ABORTED);
@@ -471,21 +472,21 @@ static void another_version_of_a_file_never_mixes_with_the_old_one(void **state)
     assert_ok(store_obtain(fixture.store, &facts, &later, TEST_ERR));
     assert_ptr_not_equal(file, later);
     assert_int_equal(store_page_state(later, 0), PAGE_ABSENT);
-    /* Who reads the old one goes on reading the old one. */
+    /* Readers of the old version keep reading the old version. */
     assert_true(fill(later, 0, 1));
     assert_int_equal(pread(fd, &byte, 1, 0), 1);
     check_page(later, 0);
     store_put(file);
     store_put(later);
-    /* Another length is another version, too. */
+    /* A different length also means a different version. */
     facts.length_bytes = 2 * MIB + 1;
     assert_ok(store_obtain(fixture.store, &facts, &later, TEST_ERR));
     assert_int_equal(store_page_state(later, 0), PAGE_ABSENT);
     store_put(later);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* --- Room --- */
+/* --- Space --- */
 
 static void the_quota_is_never_exceeded(void **state)
 {
@@ -495,7 +496,7 @@ static void the_quota_is_never_exceeded(void **state)
     struct cache_file *file;
 
     (void)state;
-    begin(&fixture, "4MB");
+    setup(&fixture, "4MB");
     assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
     assert_ok(store_reserve(file, 4 * MIB, TEST_ERR));
     assert_int_equal(store_reserve(file, 1, &err), ALX_RESOURCE_EXHAUSTED);
@@ -504,29 +505,30 @@ static void the_quota_is_never_exceeded(void **state)
     store_unreserve(file, 4 * MIB);
     store_put(file);
     assert_int_equal(used(fixture.store), 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void eviction_makes_room_for_what_was_refused(void **state)
+static void a_failed_reservation_triggers_eviction(void **state)
 {
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, "8MB");
+    setup(&fixture, "8MB");
     for (uint64_t i = 1; i <= 8; i++) {
         assert_true(cache_whole(fixture.store, i, MIB));
     }
-    /* On the read path nothing is evicted: refused now, room for it soon. */
+    /* The read path never evicts: the reservation fails now, and space is freed in the
+     * background. */
     assert_false(cache_whole(fixture.store, 9, MIB));
     wait_until(used(fixture.store) <= 7 * MIB);
     assert_true(cache_whole(fixture.store, 9, MIB));
     assert_false(store_has_block(fixture.store, id_block(1, 0)));
     assert_true(store_has_block(fixture.store, id_block(8, 0)));
     assert_true(fixture.notes.removed >= 1);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void nothing_is_evicted_for_what_cannot_fit(void **state)
+static void an_oversized_reservation_evicts_nothing(void **state)
 {
     struct fixture fixture;
     struct staging_options options = {.id = id_file(9)};
@@ -534,14 +536,14 @@ static void nothing_is_evicted_for_what_cannot_fit(void **state)
     struct alx_error err = {0};
 
     (void)state;
-    begin(&fixture, "4MB");
+    setup(&fixture, "4MB");
     assert_true(cache_whole(fixture.store, 1, MIB));
     assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
     assert_int_equal(staging_reserve(staging, 5 * MIB, 0, &err), ALX_RESOURCE_EXHAUSTED);
     store_run_once(fixture.store);
     assert_true(store_has_block(fixture.store, id_block(1, 0)));
     staging_abort(staging);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void pinned_and_used_files_stay(void **state)
@@ -551,14 +553,14 @@ static void pinned_and_used_files_stay(void **state)
     struct cache_file *reader;
 
     (void)state;
-    begin(&fixture, "4MB");
+    setup(&fixture, "4MB");
     for (uint64_t i = 1; i <= 4; i++) {
         assert_true(cache_whole(fixture.store, i, MIB));
     }
     assert_ok(store_set_pinned(fixture.store, pins, 2, TEST_ERR));
     reader = store_get(fixture.store, id_file(3));
     assert_non_null(reader);
-    assert_false(cache_whole(fixture.store, 5, 2 * MIB)); /* would need two */
+    assert_false(cache_whole(fixture.store, 5, 2 * MIB)); /* needs two evictions */
     store_run_once(fixture.store);
     assert_true(store_has_block(fixture.store, id_block(1, 0)));
     assert_true(store_has_block(fixture.store, id_block(2, 0)));
@@ -570,23 +572,23 @@ static void pinned_and_used_files_stay(void **state)
     store_run_once(fixture.store);
     assert_true(store_has_block(fixture.store, id_block(1, 0)));
     assert_false(store_has_block(fixture.store, id_block(2, 0)));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* As a mount reads it. Was it there? */
+/* Read a file as a mount does. Return true on a hit. */
 static bool read_file(struct store *store, uint64_t number)
 {
     struct cache_file *file = store_get(store, id_file(number));
-    bool there = file != NULL && store_ready_bytes(file, 0, 1) > 0;
+    bool hit = file != NULL && store_ready_bytes(file, 0, 1) > 0;
 
     store_put(file);
-    if (!there && !cache_whole(store, number, SMALL_BYTES)) {
-        store_run_once(store); /* it makes room for the next */
+    if (!hit && !cache_whole(store, number, SMALL_BYTES)) {
+        store_run_once(store); /* free space for the next file */
     }
-    return there;
+    return hit;
 }
 
-/* Each file once, in another order each time. */
+/* Read each file once, in an order that depends on @epoch. Return the number of hits. */
 static unsigned read_epoch(struct store *store, uint64_t epoch)
 {
     uint64_t order[FILES];
@@ -604,8 +606,8 @@ static unsigned read_epoch(struct store *store, uint64_t epoch)
     return hits;
 }
 
-/* A large file is opened before anything of it is fetched. */
-static void what_is_opened_and_not_there_is_no_hit(void **state)
+/* A large file is opened before any of it is fetched. */
+static void opening_an_uncached_file_counts_as_a_miss(void **state)
 {
     struct metric *hits = metric_counter("Worker.CacheHits", "");
     struct metric *misses = metric_counter("Worker.CacheMisses", "");
@@ -615,7 +617,7 @@ static void what_is_opened_and_not_there_is_no_hit(void **state)
     struct cache_file *file = NULL;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
     store_open_handle(file);
     assert_true(fill(file, 0, 3));
@@ -623,7 +625,7 @@ static void what_is_opened_and_not_there_is_no_hit(void **state)
     assert_int_equal(metric_value(misses), misses_before + 1);
     store_close_handle(file);
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static int64_t reads_below(const char *name, const char *path)
@@ -642,16 +644,16 @@ static void reads_are_counted_for_the_longest_path(void **state)
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, "64MB");
-    for (int i = 0; i < 2; i++) { /* again and again, with each heartbeat */
+    setup(&fixture, "64MB");
+    for (int i = 0; i < 2; i++) { /* every heartbeat repeats this */
         assert_ok(store_set_datasets(fixture.store, places, 3, TEST_ERR));
     }
     store_count_read(fixture.store, 1, "/ufs/x", false);
     store_count_read(fixture.store, 2, "s3://bucket/data/ab", false);
     store_count_read(fixture.store, 2, "s3://bucket/data/a/b", true);
-    store_count_read(fixture.store, 3, "/ufs/x", true); /* the master did not name it yet */
+    store_count_read(fixture.store, 3, "/ufs/x", true); /* mount not yet known from the master */
     store_count_read(fixture.store, 1, NULL, true);
-    /* A mount keeps the file open, and tells later that it was read again. */
+    /* A mount keeps the file open and later reports that it was read again. */
     facts.mount_id = 1;
     facts.ufs_path = "/ufs/x";
     assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
@@ -662,7 +664,7 @@ static void reads_are_counted_for_the_longest_path(void **state)
     assert_int_equal(reads_below("Worker.CacheHitsPerPath", "/data"), 0);
     assert_int_equal(reads_below("Worker.CacheMissesPerPath", "/data"), 1);
     assert_int_equal(reads_below("Worker.CacheHitsPerPath", "/data/a"), 1);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static uint64_t next_absent(struct store *store, uint64_t number)
@@ -673,7 +675,7 @@ static uint64_t next_absent(struct store *store, uint64_t number)
     return number;
 }
 
-static struct cache_file *pass(struct store *store, uint64_t number)
+static struct cache_file *cache_transient(struct store *store, uint64_t number)
 {
     struct file_facts facts = facts_of(number, SMALL_BYTES);
     struct cache_file *file = NULL;
@@ -684,30 +686,30 @@ static struct cache_file *pass(struct store *store, uint64_t number)
     return file;
 }
 
-/* Nothing of a dataset is given up for what is read now. */
-static void what_passes_stays_while_its_room_is_not_needed(struct fixture *fixture)
+/* Precondition: the policy does not evict cached dataset files for new reads. */
+static void check_transient_files_stay_until_space_is_needed(struct fixture *fixture)
 {
     struct store *store = fixture->store;
-    uint64_t first = next_absent(store, 1), leased_number = next_absent(store, first + 1), number;
+    uint64_t first = next_absent(store, 1), handle_number = next_absent(store, first + 1), number;
     int added = fixture->notes.added;
-    struct cache_file *file = pass(store, first), *leased, *used[FILES];
+    struct cache_file *file = cache_transient(store, first), *handle_file, *used[FILES];
     struct file_facts facts;
     unsigned count = 0;
     struct stat status;
     int fd;
 
-    assert_true(read_file(store, first)); /* all who read it at a time share it */
+    assert_true(read_file(store, first)); /* concurrent readers share it */
     store_put(file);
-    assert_true(read_file(store, first)); /* who reads it in pieces does, too */
+    assert_true(read_file(store, first)); /* so do successive partial reads */
     assert_int_equal(fixture->notes.added, added);
-    /* An old mount keeps it open. */
-    leased = pass(store, leased_number);
-    store_open_handle(leased);
-    assert_ok(cache_file_fd(leased, &fd, TEST_ERR));
-    store_put(leased);
-    /* What nobody uses goes first, then this. */
-    number = leased_number;
-    while (!cache_file_facts(leased).detached) {
+    /* A mount of an older release keeps the file open. */
+    handle_file = cache_transient(store, handle_number);
+    store_open_handle(handle_file);
+    assert_ok(cache_file_fd(handle_file, &fd, TEST_ERR));
+    store_put(handle_file);
+    /* Unused files are evicted first, then this one. */
+    number = handle_number;
+    while (!cache_file_facts(handle_file).detached) {
         number = next_absent(store, number + 1);
         assert_true(number <= FILES);
         facts = facts_of(number, SMALL_BYTES);
@@ -719,8 +721,8 @@ static void what_passes_stays_while_its_room_is_not_needed(struct fixture *fixtu
     assert_false(store_has_block(store, id_block(first, 0)));
     store_run_once(store);
     assert_int_equal(fstat(fd, &status), 0);
-    assert_int_equal(status.st_nlink, 0); /* so it sees that it should close it */
-    store_close_handle(leased);
+    assert_int_equal(status.st_nlink, 0); /* this signals the mount to close it */
+    store_close_handle(handle_file);
     while (count > 0) {
         store_put(used[--count]);
     }
@@ -741,15 +743,15 @@ static void copy_from_elsewhere(struct store *store, uint64_t number)
     assert_ok(block_writer_commit(writer, NULL, TEST_ERR));
 }
 
-/* While nothing else goes for what is read now. */
-static void a_copy_makes_room_for_what_only_this_worker_reads(struct store *store)
+/* Precondition: the policy evicts nothing else for new reads. */
+static void check_duplicate_is_evicted_for_a_unique_file(struct store *store)
 {
     uint64_t copied = next_absent(store, 1), number = copied;
     struct cache_file *file, *copy = NULL;
 
-    while (copy == NULL) { /* the store's thread may want its room at once */
+    while (copy == NULL) { /* the block store's thread may evict it immediately */
         copy_from_elsewhere(store, copied);
-        copy = store_get(store, id_file(copied)); /* what is used stays */
+        copy = store_get(store, id_file(copied)); /* a file in use is not evicted */
     }
     number = next_absent(store, copied + 1);
     assert_true(cache_whole(store, number, SMALL_BYTES));
@@ -764,19 +766,19 @@ static void a_copy_makes_room_for_what_only_this_worker_reads(struct store *stor
         assert_true(cache_whole(store, number, SMALL_BYTES));
     }
     store_run_once(store);
-    store_put(pass(store, next_absent(store, copied)));
+    store_put(cache_transient(store, next_absent(store, copied)));
     store_run_once(store);
 }
 
 static enum store_place admits_copy(struct store *store, uint64_t block_id)
 {
-    const struct store_admit_request ask = {
+    const struct store_admit_request request = {
         .block_id = block_id, .bytes = SMALL_BYTES, .elsewhere = true};
 
-    return store_admits(store, &ask);
+    return store_admits(store, &request);
 }
 
-static void half_a_dataset_in_the_cache_gives_half_of_the_hits(void **state)
+static void caching_half_a_dataset_gives_a_hit_rate_of_half(void **state)
 {
     struct fixture fixture;
     struct file_facts facts;
@@ -784,18 +786,18 @@ static void half_a_dataset_in_the_cache_gives_half_of_the_hits(void **state)
     uint64_t number;
 
     (void)state;
-    begin(&fixture, "8MB"); /* half of it */
+    setup(&fixture, "8MB"); /* half of the dataset */
     for (uint64_t epoch = 0; epoch < 3; epoch++) {
         (void)read_epoch(fixture.store, epoch);
     }
     for (uint64_t epoch = 3; epoch < 6; epoch++) {
         assert_in_range(read_epoch(fixture.store, epoch), FILES * 43 / 100, FILES / 2);
     }
-    store_run_once(fixture.store); /* there is room for what passes next */
-    what_passes_stays_while_its_room_is_not_needed(&fixture);
+    store_run_once(fixture.store); /* free space for the next transient file */
+    check_transient_files_stay_until_space_is_needed(&fixture);
     store_run_once(fixture.store);
-    a_copy_makes_room_for_what_only_this_worker_reads(fixture.store);
-    /* What another worker has is worth a second place when it is read often. */
+    check_duplicate_is_evicted_for_a_unique_file(fixture.store);
+    /* A block that another worker has is duplicated only if it is hot. */
     number = FILES + 1;
     for (int i = 0; i < 6; i++) {
         assert_int_equal(admits_copy(fixture.store, id_block(number, 0)), PLACE_NONE);
@@ -804,12 +806,12 @@ static void half_a_dataset_in_the_cache_gives_half_of_the_hits(void **state)
     assert_int_equal(admits_copy(fixture.store, id_block(number, 0)), PLACE_OWN);
     assert_true(cache_whole(fixture.store, number, SMALL_BYTES));
     assert_int_equal(admits_copy(fixture.store, id_block(number, 1)), PLACE_OWN);
-    /* Who loads it wants it to stay, also if it is here already. */
+    /* A loaded file is admitted, even if it is already present as a transient file. */
     for (int i = 0; i < 2; i++) {
         store_run_once(fixture.store);
         number = next_absent(fixture.store, 1);
         facts = facts_of(number, SMALL_BYTES);
-        file = i == 0 ? pass(fixture.store, number) : NULL;
+        file = i == 0 ? cache_transient(fixture.store, number) : NULL;
         if (i == 0) {
             assert_true(store_want_block(fixture.store, id_block(number, 0)));
         } else {
@@ -820,11 +822,11 @@ static void half_a_dataset_in_the_cache_gives_half_of_the_hits(void **state)
         assert_false(cache_file_facts(file).transient);
         store_put(file);
     }
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* Of each worker, so that it is not much of a dataset that several share. */
-static void little_of_a_small_cache_is_kept_free(void **state)
+/* Every worker keeps headroom, and the sum must stay small relative to a shared dataset. */
+static void a_small_cache_keeps_little_headroom(void **state)
 {
     struct tier_dir dir = {.quota_bytes = 20 * MIB};
 
@@ -833,7 +835,7 @@ static void little_of_a_small_cache_is_kept_free(void **state)
     assert_in_range(dir.headroom_bytes, 16 * 12288, MIB / 2);
 }
 
-/* Though what is cached is read again and again. */
+/* Even though the files already cached are read repeatedly. */
 static void a_path_gets_its_part_of_the_cache(void **state)
 {
     static const struct dataset_place places[] = {{"/", 1, "/ufs", "", 0, "", POLICY_AUTO},
@@ -842,7 +844,7 @@ static void a_path_gets_its_part_of_the_cache(void **state)
     unsigned cached = 0;
 
     (void)state;
-    begin(&fixture, "8MB"); /* 128 files */
+    setup(&fixture, "8MB"); /* 128 files */
     assert_ok(store_set_datasets(fixture.store, places, 2, TEST_ERR));
     for (uint64_t epoch = 0; epoch < 4; epoch++) {
         (void)read_epoch(fixture.store, epoch);
@@ -862,17 +864,17 @@ static void a_path_gets_its_part_of_the_cache(void **state)
         cached += store_has_block(fixture.store, id_block(FILES + i, 0));
     }
     assert_in_range(cached, 24, 40);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void handles_that_are_given_back_do_not_change_the_order(void **state)
+static void recalling_handles_preserves_the_eviction_order(void **state)
 {
     struct sim_clock clock;
     struct fixture fixture;
-    struct cache_file *leased[2];
+    struct cache_file *handle_file[2];
 
     (void)state;
-    begin(&fixture, "8MB");
+    setup(&fixture, "8MB");
     store_close(fixture.store);
     sim_clock_init(&clock, 0);
     fixture.clock = &clock.clock;
@@ -880,26 +882,26 @@ static void handles_that_are_given_back_do_not_change_the_order(void **state)
     for (uint64_t i = 1; i <= 4; i++) {
         assert_true(cache_whole(fixture.store, i, 2 * MIB));
         if (i <= 2) {
-            leased[i - 1] = store_get(fixture.store, id_file(i));
-            store_open_handle(leased[i - 1]);
-            store_put(leased[i - 1]);
+            handle_file[i - 1] = store_get(fixture.store, id_file(i));
+            store_open_handle(handle_file[i - 1]);
+            store_put(handle_file[i - 1]);
         }
     }
     assert_false(cache_whole(fixture.store, 5, MIB));
     store_run_once(fixture.store);
-    assert_int_equal(used(fixture.store), 8 * MIB); /* nothing warmer goes */
+    assert_int_equal(used(fixture.store), 8 * MIB); /* no warmer file is evicted */
     assert_true(departures_count(fixture.store->departures, id_file(1)) > 0);
     assert_true(departures_count(fixture.store->departures, id_file(2)) > 0);
-    store_close_handle(leased[0]);
+    store_close_handle(handle_file[0]);
     store_run_once(fixture.store);
     assert_false(store_has_block(fixture.store, id_block(1, 0)));
-    /* The other one is being read. */
+    /* The other file is still being read. */
     sim_clock_advance_ms(&clock, 10000);
     wait_until(cache_whole(fixture.store, 5, 3 * MIB));
     assert_true(store_has_block(fixture.store, id_block(2, 0)));
     assert_false(store_has_block(fixture.store, id_block(3, 0)));
-    store_close_handle(leased[1]);
-    end(&fixture);
+    store_close_handle(handle_file[1]);
+    teardown(&fixture);
 }
 
 /* The reservation is refused, space is freed, and the retry takes it, all between two rounds of the
@@ -909,7 +911,7 @@ static void nothing_is_evicted_for_a_reservation_that_has_its_space(void **state
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, "8MB");
+    setup(&fixture, "8MB");
     for (uint64_t i = 1; i <= 4; i++) {
         assert_true(cache_whole(fixture.store, i, 2 * MIB));
     }
@@ -928,62 +930,62 @@ static void nothing_is_evicted_for_a_reservation_that_has_its_space(void **state
     assert_ok(store_set_pinned(fixture.store, NULL, 0, TEST_ERR));
     store_run_once(fixture.store);
     assert_int_equal(used(fixture.store), 7 * MIB);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_leased_file_is_unlinked_but_its_bytes_stay_and_count(void **state)
+static void an_evicted_file_with_a_handle_stays_readable_and_counted(void **state)
 {
     struct fixture fixture;
     struct file_facts facts = facts_of(1, 3 * MIB);
-    struct cache_file *leased, *file;
+    struct cache_file *handle_file, *file;
     uint8_t *want = malloc(MIB), *got = malloc(MIB);
     int fd;
 
     (void)state;
-    begin(&fixture, "4MB");
+    setup(&fixture, "4MB");
     assert_true(cache_whole(fixture.store, 1, 3 * MIB));
     file = store_get(fixture.store, id_file(1));
     assert_ok(cache_file_fd(file, &fd, TEST_ERR));
     store_put(file);
-    leased = store_open_complete_handle(fixture.store, &facts, &fd);
-    assert_non_null(leased);
-    fd = dup(fd); /* what a client gets */
-    store_put(leased);
+    handle_file = store_open_complete_handle(fixture.store, &facts, &fd);
+    assert_non_null(handle_file);
+    fd = dup(fd); /* the client's descriptor */
+    store_put(handle_file);
     assert_false(cache_whole(fixture.store, 2, 2 * MIB));
     wait_until(!cache_whole(fixture.store, 2, 2 * MIB) &&
                !store_has_block(fixture.store, id_block(1, 0)));
-    assert_int_equal(used(fixture.store), 3 * MIB); /* the disk has not got it back */
+    assert_int_equal(used(fixture.store), 3 * MIB); /* the disk space is not freed yet */
     assert_false(cache_whole(fixture.store, 2, 2 * MIB));
     fill_pattern(want, MIB, id_file(1) + 2);
     assert_int_equal(pread(fd, got, MIB, 2 * MIB), MIB);
     assert_memory_equal(want, got, MIB);
-    store_close_handle(leased);
+    store_close_handle(handle_file);
     wait_until(used(fixture.store) == 0);
     assert_true(cache_whole(fixture.store, 2, 2 * MIB));
     (void)close(fd);
     free(want);
     free(got);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* Nothing says that a UFS has it: a block alone cannot go while the file is held. */
-static void a_leased_file_goes_when_all_its_blocks_shall(void **state)
+/* The file is not known to be persisted, so no single block can be removed while it is open. */
+static void a_file_with_a_handle_is_removed_only_as_a_whole(void **state)
 {
     struct fixture fixture;
     struct file_facts facts = facts_of(1, 9 * MIB);
-    struct cache_file *file, *leased;
+    struct cache_file *file, *handle_file;
     struct map all = {0};
     int fd;
 
     (void)state;
     facts.block_size_bytes = 4 * MIB;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
     assert_true(fill(file, 0, 9));
     assert_ok(cache_file_fd(file, &fd, TEST_ERR));
-    leased = store_open_complete_handle(fixture.store, &facts, &fd);
-    assert_non_null(leased);
-    store_put(leased);
+    handle_file = store_open_complete_handle(fixture.store, &facts, &fd);
+    assert_non_null(handle_file);
+    store_put(handle_file);
     store_put(file);
     for (uint32_t i = 0; i < 3; i++) {
         assert_true(map_put(&all, id_block(1, i), &all));
@@ -995,11 +997,11 @@ static void a_leased_file_goes_when_all_its_blocks_shall(void **state)
     for (uint32_t i = 0; i < 3; i++) {
         assert_false(store_has_block(fixture.store, id_block(1, i)));
     }
-    assert_int_equal(used(fixture.store), 9 * MIB); /* the disk has not got it back */
-    store_close_handle(leased);
+    assert_int_equal(used(fixture.store), 9 * MIB); /* the disk space is not freed yet */
+    store_close_handle(handle_file);
     wait_until(used(fixture.store) == 0);
     map_deinit(&all);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void cold_parts_of_a_large_file_are_punched(void **state)
@@ -1011,7 +1013,7 @@ static void cold_parts_of_a_large_file_are_punched(void **state)
     struct stat before, after;
 
     (void)state;
-    begin(&fixture, "132MB");
+    setup(&fixture, "132MB");
     assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
     assert_true(fill(file, 0, 64));
     assert_true(fill(file, 64, 64));
@@ -1019,7 +1021,7 @@ static void cold_parts_of_a_large_file_are_punched(void **state)
     path_of(&fixture, 1, path);
     assert_int_equal(stat(path, &before), 0);
     file = store_get(fixture.store, id_file(1));
-    assert_true(store_ready_bytes(file, 0, MIB) > 0); /* the first part is the warmer one */
+    assert_true(store_ready_bytes(file, 0, MIB) > 0); /* make the first block the warmer one */
     store_put(file);
     assert_false(cache_whole(fixture.store, 2, 32 * MIB));
     store_run_once(fixture.store);
@@ -1028,7 +1030,7 @@ static void cold_parts_of_a_large_file_are_punched(void **state)
     assert_false(store_has_block(fixture.store, id_block(1, 1)));
     assert_int_equal(stat(path, &after), 0);
     assert_true(after.st_blocks <= before.st_blocks / 2 + 64);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 struct hammer {
@@ -1118,7 +1120,7 @@ static void many_threads_never_see_wrong_bytes_or_more_than_the_quota(void **sta
     _Atomic int failures = 0;
 
     (void)state;
-    begin(&fixture, "16MB");
+    setup(&fixture, "16MB");
     for (unsigned i = 0; i < 6; i++) {
         hammers[i] = (struct hammer){&fixture, i + 1, &failures};
         assert_int_equal(pthread_create(&threads[i], NULL, hammer_thread, &hammers[i]), 0);
@@ -1131,10 +1133,10 @@ static void many_threads_never_see_wrong_bytes_or_more_than_the_quota(void **sta
     scrubber.stopping = true;
     (void)pthread_join(scrubs, NULL);
     assert_int_equal(failures, 0);
-    assert_int_equal(scrubber.damaged, 0); /* whatever comes and goes meanwhile */
+    assert_int_equal(scrubber.damaged, 0); /* despite concurrent fills and evictions */
     store_free_all(fixture.store);
     wait_until(used(fixture.store) == 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 /* --- Restarts --- */
@@ -1148,13 +1150,13 @@ static void the_cache_is_warm_after_a_restart(void **state)
     char path[PATH_MAX];
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     assert_true(cache_whole(fixture.store, 1, 2 * MIB + 9));
     path_of(&fixture, 1, path);
     (void)strcat(path, "9");
-    int stranger = open(path, O_CREAT | O_RDWR, 0644); /* in no index */
-    assert_true(stranger >= 0);
-    (void)close(stranger);
+    int stray = open(path, O_CREAT | O_RDWR, 0644); /* not in the index */
+    assert_true(stray >= 0);
+    (void)close(stray);
     store_close(fixture.store);
     open_store(&fixture);
     assert_int_not_equal(access(path, F_OK), 0);
@@ -1168,23 +1170,23 @@ static void the_cache_is_warm_after_a_restart(void **state)
     wait_until(cache_file_facts(file).complete);
     check_page(file, 2);
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_lower_quota_drops_only_what_the_ufs_has(void **state)
+static void a_lower_quota_evicts_only_persisted_files(void **state)
 {
-    const struct record_identity saved = {true, 1, 1000, 11};
+    const struct record_identity persisted = {true, 1, 1000, 11};
     const int64_t unpersisted[] = {(int64_t)id_file(2), (int64_t)id_file(4), (int64_t)id_file(6)};
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     for (uint64_t number = 1; number <= 6; number++) {
         assert_true(cache_whole(fixture.store, number, 2 * MIB));
         if (number % 2 == 1) {
             struct cache_file *file = store_get(fixture.store, id_file(number));
 
-            store_set_identity(file, &saved);
+            store_set_identity(file, &persisted);
             store_put(file);
         }
     }
@@ -1197,17 +1199,17 @@ static void a_lower_quota_drops_only_what_the_ufs_has(void **state)
         assert_int_equal(store_has_block(fixture.store, id_block(number, 0)), number % 2 == 0);
     }
     assert_int_equal(used(fixture.store), 6 * MIB);
-    assert_false(cache_whole(fixture.store, 7, MIB)); /* there is no room */
-    /* They are saved now. */
+    assert_false(cache_whole(fixture.store, 7, MIB)); /* no space */
+    /* The files are now persisted. */
     assert_ok(store_set_pinned(fixture.store, NULL, 0, TEST_ERR));
     store_set_persisted(fixture.store, unpersisted, 3);
     wait_until(cache_whole(fixture.store, 8, MIB));
     assert_true(used(fixture.store) <= 4 * MIB);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* Neither for what is read, nor for what is written. */
-static void what_is_only_here_is_never_evicted(void **state)
+/* Neither reads nor writes evict it. */
+static void unpersisted_files_are_never_evicted(void **state)
 {
     struct staging_options options = {.id = id_file(1), .reserve_bytes = 6 * MIB};
     struct staging_commit commit = {.facts = facts_of(1, 6 * MIB), .unpersisted = true};
@@ -1217,13 +1219,12 @@ static void what_is_only_here_is_never_evicted(void **state)
     int64_t id;
 
     (void)state;
-    begin(&fixture, "8MB");
+    setup(&fixture, "8MB");
     assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
     assert_int_equal(posix_fallocate(staging_fd(staging), 0, 6 * MIB), 0);
     assert_ok(staging_commit_file(staging, &commit, NULL, TEST_ERR));
     for (uint64_t number = 2; number < 10; number++) {
-        wait_until(
-            cache_whole(fixture.store, number, 2 * MIB)); /* these make room for each other */
+        wait_until(cache_whole(fixture.store, number, 2 * MIB)); /* these evict each other */
     }
     assert_false(cache_whole(fixture.store, 10, 4 * MIB));
     options =
@@ -1231,7 +1232,7 @@ static void what_is_only_here_is_never_evicted(void **state)
     assert_int_equal(staging_create(fixture.store, &options, &staging, &err),
                      ALX_RESOURCE_EXHAUSTED);
     assert_true(store_has_block(fixture.store, id_block(1, 0)));
-    /* After a restart, too, until the master has said that it is saved. */
+    /* It also stays after a restart, until the master reports it as persisted. */
     store_close(fixture.store);
     open_store(&fixture);
     assert_false(cache_whole(fixture.store, 10, 4 * MIB));
@@ -1241,7 +1242,7 @@ static void what_is_only_here_is_never_evicted(void **state)
     store_set_persisted(fixture.store, &id, 1);
     wait_until(cache_whole(fixture.store, 10, 4 * MIB));
     assert_false(store_has_block(fixture.store, id_block(1, 0)));
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void write_unpersisted(struct store *store, uint64_t number, uint64_t length)
@@ -1270,22 +1271,22 @@ static void set_policy(struct store *store, enum policy_kind kind)
 }
 
 /* The policy changes while the cache is full, and while a file is being read. */
-static void no_policy_evicts_what_is_pinned_unpersisted_or_used(void **state)
+static void no_policy_evicts_pinned_unpersisted_or_used_files(void **state)
 {
     const int64_t pin = (int64_t)id_file(FILES + 1);
     struct cache_file *reader;
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, "8MB");
+    setup(&fixture, "8MB");
     assert_true(cache_whole(fixture.store, FILES + 1, SMALL_BYTES));
     assert_ok(store_set_pinned(fixture.store, &pin, 1, TEST_ERR));
     write_unpersisted(fixture.store, FILES + 2, SMALL_BYTES);
     assert_true(cache_whole(fixture.store, FILES + 3, SMALL_BYTES));
     reader = store_get(fixture.store, id_file(FILES + 3));
-    for (unsigned turn = 0; turn < 2 * POLICY_KINDS; turn++) {
-        set_policy(fixture.store, turn < POLICY_KINDS ? turn : 2 * POLICY_KINDS - 1 - turn);
-        (void)read_epoch(fixture.store, turn);
+    for (unsigned step = 0; step < 2 * POLICY_KINDS; step++) {
+        set_policy(fixture.store, step < POLICY_KINDS ? step : 2 * POLICY_KINDS - 1 - step);
+        (void)read_epoch(fixture.store, step);
         for (uint64_t i = 1; i <= 3; i++) {
             assert_true(store_has_block(fixture.store, id_block(FILES + i, 0)));
         }
@@ -1293,16 +1294,16 @@ static void no_policy_evicts_what_is_pinned_unpersisted_or_used(void **state)
         assert_in_range(used(fixture.store), 6 * MIB, 8 * MIB);
     }
     store_put(reader);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static int64_t figure_of(const char *name)
+static int64_t counter_of(const char *name)
 {
     return metric_value(metric_counter_of(name, "PATH", "/expected", ""));
 }
 
-/* Over eight epochs, each of twice of what is cached. */
-static void hits_are_expected_for_each_dataset(void **state)
+/* Read eight epochs of a dataset twice the size of the cache. */
+static void expected_hits_are_reported_per_dataset(void **state)
 {
     static const struct dataset_place place = {"/expected", 1, "/ufs", "", 0, "", POLICY_AUTO};
     struct metric *policy = metric_gauge_of("Worker.CachePolicyPerPath", "PATH", "/expected", "");
@@ -1310,33 +1311,33 @@ static void hits_are_expected_for_each_dataset(void **state)
     int64_t hits;
 
     (void)state;
-    begin(&fixture, "8MB");
+    setup(&fixture, "8MB");
     assert_ok(store_set_datasets(fixture.store, &place, 1, TEST_ERR));
     assert_int_equal(metric_value(policy), POLICY_STATE_AUTO_LRU);
     for (uint64_t i = 0; i < 8 * FILES; i++) {
         struct file_facts facts = facts_of(1 + i % FILES, SMALL_BYTES);
         struct cache_file *file = NULL;
-        bool there;
+        bool hit;
 
         facts.mount_id = 1;
         facts.ufs_path = "/ufs/f";
         assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
-        there = store_ready_bytes(file, 0, 1) > 0;
-        store_count_read(fixture.store, 1, facts.ufs_path, there);
-        if (!there && !fill(file, 0, 1)) {
+        hit = store_ready_bytes(file, 0, 1) > 0;
+        store_count_read(fixture.store, 1, facts.ufs_path, hit);
+        if (!hit && !fill(file, 0, 1)) {
             store_run_once(fixture.store);
         }
         store_put(file);
     }
-    hits = figure_of("Worker.CacheHitsPerPath");
+    hits = counter_of("Worker.CacheHitsPerPath");
     assert_in_range(hits, 2 * FILES, 4 * FILES);
-    assert_in_range(figure_of("Worker.CacheHitsExpectedPerPath"), hits - FILES / 2,
+    assert_in_range(counter_of("Worker.CacheHitsExpectedPerPath"), hits - FILES / 2,
                     hits + FILES / 2);
     assert_ok(store_set_datasets(fixture.store, &place, 1, TEST_ERR));
     assert_int_equal(metric_value(policy), POLICY_STATE_AUTO_EPOCH);
     assert_ok(store_set_datasets(fixture.store, &place, 0, TEST_ERR));
     assert_int_equal(metric_value(policy), POLICY_STATE_NONE);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static struct part_rule rule_of(const struct datasets *datasets, const char *ufs_path)
@@ -1375,13 +1376,13 @@ static void change_quota(struct fixture *fixture, const char *quota)
     store_follow_quotas(fixture->store);
 }
 
-static void a_quota_is_changed_while_the_store_runs(void **state)
+static void the_quota_can_change_at_runtime(void **state)
 {
     static const char *const wrong[] = {"1000PB", "1MB,1MB", "much", "0"};
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, "4MB");
+    setup(&fixture, "4MB");
     write_unpersisted(fixture.store, 1, 3 * MIB);
     change_quota(&fixture, "16MB");
     for (uint64_t i = 2; i < 12; i++) {
@@ -1399,7 +1400,7 @@ static void a_quota_is_changed_while_the_store_runs(void **state)
     store_run_once(fixture.store);
     assert_true(store_has_block(fixture.store, id_block(1, 0)));
     assert_int_equal(store_tier_usage(fixture.store, 0).capacity_bytes, MIB);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void a_flipped_byte_is_found_and_the_page_dropped(void **state)
@@ -1411,7 +1412,7 @@ static void a_flipped_byte_is_found_and_the_page_dropped(void **state)
     int fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     assert_true(cache_whole(fixture.store, 1, 3 * MIB));
     path_of(&fixture, 1, path);
     store_close(fixture.store);
@@ -1427,21 +1428,22 @@ static void a_flipped_byte_is_found_and_the_page_dropped(void **state)
     wait_until(store_page_state(file, 1) == PAGE_ABSENT && store_page_state(file, 2) == PAGE_READY);
     assert_int_equal(store_page_state(file, 0), PAGE_READY);
     assert_int_equal(used(fixture.store), 2 * MIB);
-    assert_true(fill(file, 1, 1)); /* it can be brought again */
+    assert_true(fill(file, 1, 1)); /* the page can be fetched again */
     assert_true(cache_file_facts(file).complete);
     check_page(file, 1);
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* One round over all that is cached. What the tests find damaged has no other user. Returns how much that was. */
+/* Scrub the whole cache. Return how often corruption was found. Corrupt files must have no other
+ * user. */
 static unsigned scrub(struct store *store)
 {
     struct scrub walk = {.from = 0.6};
     struct scrubbed found;
     unsigned damaged = 0;
 
-    for (unsigned rounds = 0; rounds < 2; rounds += found.round) { /* the first one is a part */
+    for (unsigned rounds = 0; rounds < 2; rounds += found.round) { /* the first round is partial */
         store_scrub(store, &walk, &found);
         damaged += found.damaged != NULL;
         store_put(found.damaged);
@@ -1476,7 +1478,7 @@ static void a_change_is_noticed_before_all_pages_are_checked(void **state)
     int fd;
 
     (void)state;
-    begin(&fixture, "128MB");
+    setup(&fixture, "128MB");
     assert_true(cache_whole(fixture.store, 1, 3 * MIB));
     path_of(&fixture, 1, path);
     store_close(fixture.store);
@@ -1488,17 +1490,17 @@ static void a_change_is_noticed_before_all_pages_are_checked(void **state)
     assert_int_equal(pwrite(fd, "!", 1, 77), 1);
     (void)close(fd);
     assert_false(is_ready(fixture.store, 1, 0));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void flipped_bits_are_found_in_all_that_is_cached(void **state)
+static void the_scrub_finds_flipped_bits_in_every_file(void **state)
 {
     struct fixture fixture;
     struct stat before, after;
     char path[PATH_MAX];
 
     (void)state;
-    begin(&fixture, "128MB");
+    setup(&fixture, "128MB");
     log_set_level(LOG_LEVEL_OFF);
     assert_true(cache_whole(fixture.store, 1, 3 * MIB + 5));
     assert_true(cache_whole(fixture.store, 2, 12000));
@@ -1518,33 +1520,33 @@ static void flipped_bits_are_found_in_all_that_is_cached(void **state)
     assert_int_equal(scrub(fixture.store), 0);
     assert_false(is_ready(fixture.store, 1, 3));
     assert_false(is_ready(fixture.store, 3, 1));
-    assert_null(store_get(fixture.store, id_file(2))); /* nothing is left of it */
-    /* The only copy stays, and so does what it has on the disk. Mounts that keep it open see by its time that they
-     * have to ask anew. */
+    assert_null(store_get(fixture.store, id_file(2))); /* its only page was dropped */
+    /* The only copy is kept, including its data on disk. The new mtime makes mounts that have it
+     * open request it again. */
     assert_false(is_ready(fixture.store, 4, 1));
     assert_int_equal(stat(path, &after), 0);
     assert_int_equal(after.st_size, before.st_size);
     assert_int_not_equal(after.st_mtim.tv_nsec, before.st_mtim.tv_nsec);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void what_was_checked_before_a_damage_is_checked_again(void **state)
+static void the_scrub_rechecks_verified_pages(void **state)
 {
     struct fixture fixture;
     char path[PATH_MAX];
 
     (void)state;
-    begin(&fixture, "128MB");
+    setup(&fixture, "128MB");
     assert_true(cache_whole(fixture.store, 1, 64 * MIB));
     path_of(&fixture, 1, path);
     store_close(fixture.store);
     open_store(&fixture);
     assert_int_equal(scrub(fixture.store), 0);
-    assert_true(is_ready(fixture.store, 1, 63)); /* nobody has to look again */
+    assert_true(is_ready(fixture.store, 1, 63)); /* the scrub has verified it */
     assert_int_equal(truncate(path, MIB), 0);
     assert_int_equal(scrub(fixture.store), 63);
     assert_int_equal(used(fixture.store), MIB);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void a_directory_in_the_place_of_a_cache_file_is_removed(void **state)
@@ -1552,7 +1554,7 @@ static void a_directory_in_the_place_of_a_cache_file_is_removed(void **state)
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, "128MB");
+    setup(&fixture, "128MB");
     for (uint64_t number = 1; number <= 64; number++) {
         assert_true(cache_whole(fixture.store, number, MIB));
     }
@@ -1573,22 +1575,22 @@ static void a_directory_in_the_place_of_a_cache_file_is_removed(void **state)
         store_put(file);
         assert_true(cache_whole(fixture.store, number, MIB));
     }
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* A crash, by a copy of the directory at that moment: the index knows less than what the disk has,
- * or more. */
+/* Simulate a crash by copying the directory while in use. The index may then list less or more than
+ * the disk has. */
 static void an_index_that_lags_costs_pages_never_correctness(void **state)
 {
     struct fixture fixture;
     char path[PATH_MAX], lost[PATH_MAX], command[512];
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     assert_true(cache_whole(fixture.store, 1, 2 * MIB));
     assert_true(cache_whole(fixture.store, 2, 2 * MIB));
-    store_run_once(fixture.store);                       /* the index knows these two */
-    assert_true(cache_whole(fixture.store, 3, 2 * MIB)); /* and perhaps not this one */
+    store_run_once(fixture.store);                       /* flush these two to the index */
+    assert_true(cache_whole(fixture.store, 3, 2 * MIB)); /* this one may be missing from it */
     (void)snprintf(command, sizeof(command), "cp -a --sparse=always %s/tier %s/crashed",
                    fixture.place.root, fixture.place.root);
     assert_int_equal(system(command), 0);
@@ -1613,10 +1615,10 @@ static void an_index_that_lags_costs_pages_never_correctness(void **state)
     wait_until(store_page_state(file, 0) == PAGE_READY && store_page_state(file, 1) == PAGE_ABSENT);
     check_page(file, 0);
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void check_by_sums(struct fixture *fixture, uint64_t number)
+static void verify_checksums(struct fixture *fixture, uint64_t number)
 {
     struct cache_file *file = store_get(fixture->store, id_file(number));
     uint32_t count = cache_file_facts(file).page_count;
@@ -1632,14 +1634,14 @@ static void check_by_sums(struct fixture *fixture, uint64_t number)
     store_put(file);
 }
 
-static void an_index_in_ruins_is_repaired(void **state)
+static void a_corrupt_index_is_repaired(void **state)
 {
     struct fixture fixture;
     char path[PATH_MAX];
     DIR *dir;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     log_set_level(LOG_LEVEL_OFF);
     assert_true(cache_whole(fixture.store, 1, MIB));
     store_close(fixture.store);
@@ -1657,26 +1659,26 @@ static void an_index_in_ruins_is_repaired(void **state)
     }
     (void)closedir(dir);
     open_store(&fixture);
-    check_by_sums(&fixture, 1);
+    verify_checksums(&fixture, 1);
     assert_true(cache_whole(fixture.store, 2, MIB));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void what_is_only_here_outlives_the_index(void **state)
+static void unpersisted_files_survive_the_loss_of_the_index(void **state)
 {
-    const struct record_identity saved = {.known = true, .mount_id = 1, .mtime_ms = 1};
+    const struct record_identity persisted = {.known = true, .mount_id = 1, .mtime_ms = 1};
     struct fixture fixture;
     struct cache_file *file;
     struct stat status;
     char folder[96], path[PATH_MAX];
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     log_set_level(LOG_LEVEL_OFF);
     write_unpersisted(fixture.store, 1, 2 * MIB);
     assert_true(cache_whole(fixture.store, 2, MIB));
     file = store_get(fixture.store, id_file(2));
-    store_set_identity(file, &saved);
+    store_set_identity(file, &persisted);
     store_put(file);
     store_close(fixture.store);
     (void)snprintf(path, sizeof(path), "%s/tier/alluxioworker/.index", fixture.place.root);
@@ -1689,10 +1691,11 @@ static void what_is_only_here_outlives_the_index(void **state)
     assert_int_equal(status.st_size, 2 * MIB);
     assert_false(find_cache_file(folder, 2, "", path));
     assert_false(find_cache_file(folder, 2, ".", path));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void join(struct store *store, const char *id, int64_t namespace_ms, uint64_t last_version)
+static void join_cluster(struct store *store, const char *id, int64_t namespace_ms,
+                         uint64_t last_version)
 {
     const struct store_cluster cluster = {id, namespace_ms, last_version};
 
@@ -1701,55 +1704,55 @@ static void join(struct store *store, const char *id, int64_t namespace_ms, uint
 
 static void another_namespace_gets_nothing_and_deletes_nothing(void **state)
 {
-    const struct record_identity saved = {.known = true, .mount_id = 1, .mtime_ms = 1};
+    const struct record_identity persisted = {.known = true, .mount_id = 1, .mtime_ms = 1};
     struct fixture fixture;
     struct cache_file *file;
     uint64_t before;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     log_set_level(LOG_LEVEL_OFF);
-    join(fixture.store, "one", 1000, 0);
+    join_cluster(fixture.store, "one", 1000, 0);
     write_unpersisted(fixture.store, 1, 2 * MIB);
     assert_true(cache_whole(fixture.store, 2, MIB));
     file = store_get(fixture.store, id_file(2));
-    store_set_identity(file, &saved);
+    store_set_identity(file, &persisted);
     store_put(file);
     store_close(fixture.store);
     open_store(&fixture);
     before = store_last_version(fixture.store);
-    write_unpersisted(fixture.store, 3, MIB); /* of the new one already */
-    join(fixture.store, "two", 2000, before);
+    write_unpersisted(fixture.store, 3, MIB); /* already in the new namespace */
+    join_cluster(fixture.store, "two", 2000, before);
     assert_false(store_has_block(fixture.store, id_block(1, 0)));
     assert_false(store_has_block(fixture.store, id_block(2, 0)));
     assert_true(store_has_block(fixture.store, id_block(3, 0)));
-    write_unpersisted(fixture.store, 1, MIB); /* the number is given out again */
+    write_unpersisted(fixture.store, 1, MIB); /* the file id is reused */
     store_close(fixture.store);
 
-    /* As the log says. */
+    /* Recover the old namespace's files as the log message advises. */
     place_configure(&fixture.place, "alluxio.worker.tieredstore.level0.dirs.path=%s/tier",
                     "alluxio.worker.tieredstore.level0.dirs.quota=64MB",
                     "alluxio.worker.data.folder=alluxioworker.1000", NULL);
     open_store(&fixture);
-    join(fixture.store, "one", 1000, store_last_version(fixture.store));
+    join_cluster(fixture.store, "one", 1000, store_last_version(fixture.store));
     assert_int_equal(store_file_count(fixture.store), 1);
     assert_int_equal(used(fixture.store), 2 * MIB);
-    check_by_sums(&fixture, 1);
-    end(&fixture);
+    verify_checksums(&fixture, 1);
+    teardown(&fixture);
 }
 
-/* By the master that was restored, and by the one that is known. */
-static void what_a_restored_master_forgot_is_set_aside(void **state)
+/* File 1 predates the restore and is set aside when removed. File 2 is newer and is deleted. */
+static void files_unknown_to_a_restored_master_are_set_aside(void **state)
 {
     struct fixture fixture;
     char folder[96], path[PATH_MAX];
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     log_set_level(LOG_LEVEL_OFF);
-    join(fixture.store, "one", 1000, 0);
+    join_cluster(fixture.store, "one", 1000, 0);
     write_unpersisted(fixture.store, 1, MIB);
-    join(fixture.store, "restored", 1000, store_last_version(fixture.store));
+    join_cluster(fixture.store, "restored", 1000, store_last_version(fixture.store));
     write_unpersisted(fixture.store, 2, MIB);
     for (uint64_t number = 1; number <= 2; number++) {
         assert_true(store_has_block(fixture.store, id_block(number, 0)));
@@ -1759,11 +1762,11 @@ static void what_a_restored_master_forgot_is_set_aside(void **state)
     (void)snprintf(folder, sizeof(folder), "%s/tier", fixture.place.root);
     assert_true(find_cache_file(folder, 1, ".", path));
     assert_false(find_cache_file(folder, 2, ".", path));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* Nobody has said that they are in a store. */
-static void what_is_only_here_is_set_aside_when_it_is_dropped(void **state)
+/* The files were never reported as persisted. */
+static void dropped_unpersisted_files_are_set_aside(void **state)
 {
     struct file_facts other = facts_of(1, MIB);
     struct fixture fixture;
@@ -1772,14 +1775,14 @@ static void what_is_only_here_is_set_aside_when_it_is_dropped(void **state)
     int fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     log_set_level(LOG_LEVEL_OFF);
     write_unpersisted(fixture.store, 1, 2 * MIB);
     write_unpersisted(fixture.store, 2, MIB);
     assert_ok(store_obtain(fixture.store, &other, &file, TEST_ERR));
     store_put(file);
     assert_ok(store_remove_block(fixture.store, id_block(2, 0), NULL,
-                                 TEST_ERR)); /* as the master wants it */
+                                 TEST_ERR)); /* as on the master's command */
     store_run_once(fixture.store);
     (void)snprintf(folder, sizeof(folder), "%s/tier", fixture.place.root);
     assert_false(find_cache_file(folder, 1, "", path));
@@ -1798,13 +1801,13 @@ static void what_is_only_here_is_set_aside_when_it_is_dropped(void **state)
     assert_true(find_cache_file(folder, 5, ".", path));
     write_unpersisted(fixture.store, 3, MIB);
     assert_true(cache_whole(fixture.store, 4, MIB));
-    assert_int_equal(store_free_all(fixture.store), 1); /* by a user */
+    assert_int_equal(store_free_all(fixture.store), 1); /* as on a user's command */
     assert_true(store_has_block(fixture.store, id_block(3, 0)));
     assert_false(store_has_block(fixture.store, id_block(4, 0)));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static bool says_only_copy(const char *path)
+static bool is_marked_only_copy(const char *path)
 {
     struct stat status;
 
@@ -1812,30 +1815,30 @@ static bool says_only_copy(const char *path)
     return (status.st_mode & S_ISVTX) != 0;
 }
 
-/* Else it would be set aside when the index gets lost. */
-static void what_a_store_has_is_no_only_copy_any_more(void **state)
+/* Otherwise the file would be set aside if the index were lost. */
+static void persisting_clears_the_only_copy_mark(void **state)
 {
     const int64_t ids[] = {(int64_t)id_file(1), (int64_t)id_file(2)};
     char paths[2][PATH_MAX], other[PATH_MAX + 8];
     struct fixture fixture;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     for (unsigned i = 0; i < 2; i++) {
         write_unpersisted(fixture.store, i + 1, MIB);
         path_of(&fixture, i + 1, paths[i]);
-        assert_true(says_only_copy(paths[i]));
+        assert_true(is_marked_only_copy(paths[i]));
     }
     (void)snprintf(other, sizeof(other), "%s.newer", paths[1]);
-    assert_int_equal(link(paths[1], other), 0); /* as of one that was appended to */
+    assert_int_equal(link(paths[1], other), 0); /* as after an append */
     store_set_persisted(fixture.store, ids, 2);
-    assert_false(says_only_copy(paths[0]));
-    assert_true(says_only_copy(other));
-    end(&fixture);
+    assert_false(is_marked_only_copy(paths[0]));
+    assert_true(is_marked_only_copy(other));
+    teardown(&fixture);
 }
 
-/* The middle of its largest table: the others are later changes. */
-static void damage_index(struct fixture *fixture)
+/* Corrupt the middle of the index's largest table. The other tables hold later changes. */
+static void corrupt_index(struct fixture *fixture)
 {
     char path[PATH_MAX], name[NAME_MAX + 1];
     off_t length = 0;
@@ -1862,14 +1865,14 @@ static void damage_index(struct fixture *fixture)
     (void)closedir(dir);
 }
 
-static void an_index_with_a_bad_block_costs_only_what_that_lists(void **state)
+static void a_bad_index_block_loses_only_its_own_records(void **state)
 {
     struct fixture fixture;
     char folder[96], path[PATH_MAX];
     size_t kept;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     log_set_level(LOG_LEVEL_OFF);
     for (uint64_t i = 1; i <= 500; i++) {
         write_unpersisted(fixture.store, i, 10);
@@ -1879,21 +1882,21 @@ static void an_index_with_a_bad_block_costs_only_what_that_lists(void **state)
         open_store(&fixture);
     }
     store_close(fixture.store);
-    damage_index(&fixture);
+    corrupt_index(&fixture);
     open_store(&fixture);
     kept = store_file_count(fixture.store);
     assert_in_range(kept, 300, 499);
     assert_true(store_has_block(fixture.store, id_block(1, 0)));
     assert_true(store_has_block(fixture.store, id_block(500, 0)));
     (void)snprintf(folder, sizeof(folder), "%s/tier", fixture.place.root);
-    for (uint64_t i = 1; i <= 500; i++) { /* nobody else may have it */
+    for (uint64_t i = 1; i <= 500; i++) { /* each may be the only copy */
         assert_true(find_cache_file(
             folder, i, store_has_block(fixture.store, id_block(i, 0)) ? "" : ".", path));
     }
     store_close(fixture.store);
     open_store(&fixture);
     assert_int_equal(store_file_count(fixture.store), kept);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 /* --- Writing --- */
@@ -1911,13 +1914,13 @@ static void a_staging_file_becomes_the_cache_file(void **state)
     uint8_t *data = malloc(MIB);
 
     (void)state;
-    begin(&fixture, "4MB");
+    setup(&fixture, "4MB");
     assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
     assert_int_equal(staging_create(fixture.store, &options, &other, &err), ALX_ALREADY_EXISTS);
     assert_ok(staging_reserve(staging, 2 * MIB, 0, TEST_ERR));
     assert_int_equal(staging_reserve(staging, 2 * MIB, 0, &err), ALX_RESOURCE_EXHAUSTED);
     assert_ok(staging_reserve(staging, MIB, 0, TEST_ERR));
-    for (uint32_t page = 0; page < 4; page++) { /* random order is natural */
+    for (uint32_t page = 0; page < 4; page++) { /* pages can be written in any order */
         uint32_t at = 3 - page;
         size_t length = at == 3 ? 1 : MIB;
 
@@ -1931,7 +1934,7 @@ static void a_staging_file_becomes_the_cache_file(void **state)
         check_page(file, page);
     }
     store_put(file);
-    /* Nobody else has it: it stays though room is wanted. */
+    /* This is the only copy, so it stays even when space is needed. */
     assert_false(cache_whole(fixture.store, 6, 2 * MIB));
     store_run_once(fixture.store);
     assert_true(store_has_block(fixture.store, id_block(5, 0)));
@@ -1942,10 +1945,11 @@ static void a_staging_file_becomes_the_cache_file(void **state)
     assert_false(cache_whole(fixture.store, 6, 2 * MIB));
     wait_until(cache_whole(fixture.store, 6, 2 * MIB));
     free(data);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* As a mount does it: the file is committed while programs have it open, and read and write its inode. */
+/* Commit a file as a mount does, while applications still have its inode open for reading and
+ * writing. */
 static struct cache_file *commit_open(struct store *store, uint64_t number, uint64_t length,
                                       int *out_fd)
 {
@@ -1963,7 +1967,7 @@ static struct cache_file *commit_open(struct store *store, uint64_t number, uint
     return file;
 }
 
-static void what_a_program_has_open_to_write_is_never_punched(void **state)
+static void a_file_open_for_writing_is_never_punched(void **state)
 {
     struct fixture fixture;
     struct stat before, after;
@@ -1971,16 +1975,17 @@ static void what_a_program_has_open_to_write_is_never_punched(void **state)
     int fd;
 
     (void)state;
-    begin(&fixture, "66MB");
+    setup(&fixture, "66MB");
     store_put(commit_open(fixture.store, 5, 65 * MIB, &fd));
     assert_int_equal(fstat(fd, &before), 0);
     wait_until(cache_whole(fixture.store, 6, 2 * MIB));
     assert_int_equal(fstat(fd, &after), 0);
     assert_int_equal(after.st_blocks, before.st_blocks);
-    assert_int_equal(after.st_mtim.tv_nsec, before.st_mtim.tv_nsec); /* it would count as written */
+    /* A new mtime would look like a write. */
+    assert_int_equal(after.st_mtim.tv_nsec, before.st_mtim.tv_nsec);
     assert_int_equal(pread(fd, got, 5, 0), 5);
     assert_string_equal(got, "first");
-    assert_false(store_has_block(fixture.store, id_block(5, 0))); /* it went as a whole */
+    assert_false(store_has_block(fixture.store, id_block(5, 0))); /* evicted as a whole */
     assert_false(store_has_block(fixture.store, id_block(5, 1)));
     (void)close(fd);
     store_free_all(fixture.store);
@@ -1990,11 +1995,12 @@ static void what_a_program_has_open_to_write_is_never_punched(void **state)
     wait_until(cache_whole(fixture.store, 8, 2 * MIB));
     assert_true(store_has_block(fixture.store, id_block(7, 0)) ||
                 store_has_block(fixture.store, id_block(7, 1)));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* The store finds that its copy is no more what was committed, and fetches that anew: into another file. */
-static void what_a_program_writes_later_is_never_written_over(void **state)
+/* The block store finds that its copy differs from what was committed, and refetches the data into
+ * a different file. */
+static void writes_after_a_commit_are_never_overwritten(void **state)
 {
     struct fixture fixture;
     struct cache_file *file;
@@ -2006,10 +2012,10 @@ static void what_a_program_writes_later_is_never_written_over(void **state)
     int fd, cache_fd;
 
     (void)state;
-    begin(&fixture, "4MB");
+    setup(&fixture, "4MB");
     file = commit_open(fixture.store, 5, MIB, &fd);
     assert_int_equal(pwrite(fd, "later", 5, 0), 5);
-    assert_int_equal(futimens(fd, times), 0); /* the clock's tick may be the same still */
+    assert_int_equal(futimens(fd, times), 0); /* the clock may not have ticked yet */
     assert_ok(cache_file_fd(file, &cache_fd, TEST_ERR));
     assert_true(store_claim(file, PAGE_UNVERIFIED, 0, 1, &claim));
     assert_ok(store_verify(&claim, TEST_ERR));
@@ -2025,11 +2031,12 @@ static void what_a_program_writes_later_is_never_written_over(void **state)
     assert_true(cache_whole(fixture.store, 5, MIB));
     (void)close(fd);
     free(data);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* The mount announces the length that it finds, and the program writes on before the worker looks. */
-static void a_file_is_committed_while_a_program_goes_on_writing(void **state)
+/* The mount commits the length it sees, and the application writes more before the worker
+ * checks. */
+static void a_file_can_be_committed_while_being_written(void **state)
 {
     struct fixture fixture;
     struct staging_options options = {.id = id_file(5), .reserve_bytes = 20};
@@ -2041,7 +2048,7 @@ static void a_file_is_committed_while_a_program_goes_on_writing(void **state)
     int fd, cache_fd;
 
     (void)state;
-    begin(&fixture, "4MB");
+    setup(&fixture, "4MB");
     assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
     fd = dup(staging_fd(staging));
     assert_int_equal(pwrite(fd, "first later", 11, 0), 11);
@@ -2050,19 +2057,19 @@ static void a_file_is_committed_while_a_program_goes_on_writing(void **state)
     assert_int_equal(cache_file_facts(file).length_bytes, 5);
     assert_int_equal(used(fixture.store), 5);
     assert_ok(cache_file_fd(file, &cache_fd, TEST_ERR));
-    assert_int_equal(pread(fd, got, sizeof(got), 0),
-                     11); /* the program keeps what it has written */
+    assert_int_equal(pread(fd, got, sizeof(got), 0), 11); /* the application keeps what it wrote */
     assert_string_equal(got, "first later");
     (void)close(fd);
     assert_ok(cache_file_fd(file, &cache_fd, TEST_ERR));
     assert_int_equal(fstat(cache_fd, &status), 0);
     assert_int_equal(status.st_size, 5);
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* Of a gigabyte in a cache of some megabytes. It goes as a whole: its pages do not tell its room. */
-static void holes_take_no_room(void **state)
+/* A sparse 1 GiB file fits into a cache of a few MiB. It is evicted as a whole, because its pages
+ * do not reflect its disk usage. */
+static void holes_take_no_space(void **state)
 {
     struct fixture fixture;
     struct staging_options options = {.id = id_file(5)};
@@ -2075,7 +2082,7 @@ static void holes_take_no_room(void **state)
     uint32_t page;
 
     (void)state;
-    begin(&fixture, "4MB");
+    setup(&fixture, "4MB");
     assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
     assert_ok(staging_reserve(staging, MIB, 0, TEST_ERR));
     fill_pattern(data, MIB, id_file(5) + 700);
@@ -2103,10 +2110,11 @@ static void holes_take_no_room(void **state)
     wait_until(cache_whole(fixture.store, 6, 4 * MIB));
     assert_int_equal(used(fixture.store), 4 * MIB);
     free(data);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* As one process appends: a private file with what is new behind a hole. NULL: it was refused. */
+/* Append as a client does: write the new bytes after a hole in a staging file. Return NULL if the
+ * block store refuses to continue the old file. */
 static struct staging_file *append_to(struct store *store, uint64_t number, uint64_t old_length,
                                       uint64_t next_number, uint64_t next_length)
 {
@@ -2158,7 +2166,7 @@ static void check_appended(struct cache_file *file, uint64_t from, uint64_t leng
     free(data);
 }
 
-/* The store's own thread may be using the file. */
+/* Remove a block. Retry while the block store's own thread is using the file. */
 static void remove_block(struct store *store, uint64_t block_id)
 {
     struct alx_error err = {0};
@@ -2170,7 +2178,7 @@ static void remove_block(struct store *store, uint64_t block_id)
     }
 }
 
-static void what_is_appended_takes_no_copy_of_the_rest(void **state)
+static void an_append_does_not_copy_existing_data(void **state)
 {
     const uint64_t old = 40 * MIB + 100, next = old + 7, last = next + MIB;
     struct fixture fixture;
@@ -2178,22 +2186,23 @@ static void what_is_appended_takes_no_copy_of_the_rest(void **state)
     struct cache_file *file;
 
     (void)state;
-    begin(&fixture, "64MB"); /* no room for two */
+    setup(&fixture, "64MB"); /* too small for two copies */
     assert_true(cache_whole(fixture.store, 1, old));
     staging = append_to(fixture.store, 1, old, 2, next);
     assert_non_null(staging);
-    assert_null(append_to(fixture.store, 1, old, 3, old + 9)); /* by somebody else, meanwhile */
+    assert_null(append_to(fixture.store, 1, old, 3, old + 9)); /* a concurrent appender */
     file = commit_as(staging, 2, next);
     assert_int_equal(used(fixture.store), next);
     check_page(file, 3);
     check_appended(file, old, next);
     store_put(file);
-    assert_null(append_to(fixture.store, 1, old, 3, old + 9)); /* it would lie over the other */
+    /* it would overwrite the first append */
+    assert_null(append_to(fixture.store, 1, old, 3, old + 9));
     file = commit_as(append_to(fixture.store, 2, next, 4, last), 4, last);
     check_appended(file, old, last);
     store_put(file);
     assert_int_equal(used(fixture.store), last);
-    for (uint32_t block = 0; block < 1; block++) { /* as the master has it */
+    for (uint32_t block = 0; block < 1; block++) { /* as on the master's command */
         remove_block(fixture.store, id_block(1, block));
         remove_block(fixture.store, id_block(2, block));
     }
@@ -2202,14 +2211,14 @@ static void what_is_appended_takes_no_copy_of_the_rest(void **state)
     store_close(fixture.store);
     open_store(&fixture);
     assert_in_range(used(fixture.store), last, last + 8192);
-    check_by_sums(&fixture, 4);
+    verify_checksums(&fixture, 4);
     remove_block(fixture.store, id_block(4, 0));
     store_run_once(fixture.store);
     assert_int_equal(used(fixture.store), 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void files_keep_their_pages_when_others_get_another_size(void **state)
+static void existing_files_keep_their_page_size(void **state)
 {
     const uint64_t old = 2 * MIB + 100, next = old + 7;
     struct fixture fixture;
@@ -2217,7 +2226,7 @@ static void files_keep_their_pages_when_others_get_another_size(void **state)
     int fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     write_unpersisted(fixture.store, 1, 3 * MIB);
     assert_true(cache_whole(fixture.store, 2, old));
     store_close(fixture.store);
@@ -2225,23 +2234,23 @@ static void files_keep_their_pages_when_others_get_another_size(void **state)
                     "alluxio.worker.tieredstore.level0.dirs.quota=64MB",
                     "alluxio.worker.page.store.page.size=64KB", NULL);
     open_store(&fixture);
-    check_by_sums(&fixture, 1);
-    check_by_sums(&fixture, 2);
+    verify_checksums(&fixture, 1);
+    verify_checksums(&fixture, 2);
     store_put(commit_as(append_to(fixture.store, 2, old, 3, next), 3, next));
     store_put(commit_open(fixture.store, 4, MIB, &fd));
     (void)close(fd);
     store_close(fixture.store);
     open_store(&fixture);
     for (uint64_t number = 1; number <= 4; number++) {
-        check_by_sums(&fixture, number);
+        verify_checksums(&fixture, number);
         file = store_get(fixture.store, id_file(number));
         assert_int_equal(cache_file_facts(file).page_bytes, number < 4 ? MIB : 64 << 10);
         store_put(file);
     }
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* Given up before and after its commit, and by a worker that died. */
+/* The append is abandoned before its commit, after its commit, and across a worker restart. */
 static void an_appender_that_fails_leaves_the_file_as_it_was(void **state)
 {
     const uint64_t old = 2 * MIB + 100, next = old + 7;
@@ -2249,7 +2258,7 @@ static void an_appender_that_fails_leaves_the_file_as_it_was(void **state)
     struct cache_file *file;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     assert_true(cache_whole(fixture.store, 1, old));
     staging_abort(append_to(fixture.store, 1, old, 2, next));
     file = store_get(fixture.store, id_file(1));
@@ -2264,22 +2273,22 @@ static void an_appender_that_fails_leaves_the_file_as_it_was(void **state)
     check_page(file, 2);
     store_put(file);
     assert_int_equal(used(fixture.store), old);
-    /* Both are there after a restart, and the master still has the older one. */
+    /* Both versions exist after a restart, and the master still has the older one. */
     store_put(commit_as(append_to(fixture.store, 1, old, 2, next), 2, next));
     store_close(fixture.store);
     open_store(&fixture);
     assert_null(append_to(fixture.store, 1, old, 3, old + 9));
     remove_block(fixture.store, id_block(2, 0));
     store_run_once(fixture.store);
-    check_by_sums(&fixture, 1);
+    verify_checksums(&fixture, 1);
     file = store_get(fixture.store, id_file(1));
     check_appended(file, old, old);
     store_put(file);
     store_put(commit_as(append_to(fixture.store, 1, old, 3, next), 3, next));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* Two changes in quick succession. Whoever fills a version that was dropped meanwhile goes on. */
+/* Two changes in quick succession. A fetch keeps filling a version that was dropped meanwhile. */
 static void versions_of_a_file_never_share_a_name(void **state)
 {
     struct fixture fixture;
@@ -2288,7 +2297,7 @@ static void versions_of_a_file_never_share_a_name(void **state)
     char paths[3][PATH_MAX];
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     for (unsigned i = 0; i < 3; i++) {
         assert_ok(store_obtain(fixture.store, &facts, &versions[i], TEST_ERR));
         assert_true(fill(versions[i], 0, 1));
@@ -2305,7 +2314,7 @@ static void versions_of_a_file_never_share_a_name(void **state)
     for (unsigned i = 0; i < 3; i++) {
         store_put(versions[i]);
     }
-    /* Nor after a restart, which finds the last one only. */
+    /* Names also stay unique after a restart, which finds only the last version. */
     store_close(fixture.store);
     open_store(&fixture);
     for (unsigned i = 0; i < 3; i++) {
@@ -2316,10 +2325,10 @@ static void versions_of_a_file_never_share_a_name(void **state)
         store_detach(versions[0], "test");
         store_put(versions[0]);
     }
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_staging_file_of_the_wrong_length_is_thrown_away(void **state)
+static void a_staging_file_of_the_wrong_length_is_discarded(void **state)
 {
     struct fixture fixture;
     struct staging_options options = {.id = id_file(5), .reserve_bytes = 1};
@@ -2328,16 +2337,16 @@ static void a_staging_file_of_the_wrong_length_is_thrown_away(void **state)
     struct alx_error err = {0};
 
     (void)state;
-    begin(&fixture, "4MB");
+    setup(&fixture, "4MB");
     assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
     assert_int_equal(pwrite(staging_fd(staging), "abc", 3, 0), 3);
     assert_int_equal(staging_commit_file(staging, &commit, NULL, &err), ALX_FAILED_PRECONDITION);
     assert_int_equal(used(fixture.store), 0);
     assert_null(store_get(fixture.store, id_file(5)));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void write_and_leave(struct store *store, uint64_t number, const char *note)
+static void write_orphan(struct store *store, uint64_t number, const char *note)
 {
     struct staging_options options = {.id = id_file(number), .note = note};
     struct staging_file *staging;
@@ -2348,7 +2357,7 @@ static void write_and_leave(struct store *store, uint64_t number, const char *no
     assert_int_equal(used(store), 0);
 }
 
-static void what_was_being_written_is_there_for_the_next_worker(void **state)
+static void an_orphaned_staging_file_survives_restarts(void **state)
 {
     struct fixture fixture;
     struct staging_commit commit = {.facts = facts_of(5, 3)};
@@ -2358,13 +2367,13 @@ static void what_was_being_written_is_there_for_the_next_worker(void **state)
     int program;
 
     (void)state;
-    begin(&fixture, "4MB");
-    write_and_leave(fixture.store, 5, "8.fedcba9876543210");
-    write_and_leave(fixture.store, 6, NULL);
-    for (unsigned life = 0; life < 2; life++) { /* in the first, nobody takes it */
+    setup(&fixture, "4MB");
+    write_orphan(fixture.store, 5, "8.fedcba9876543210");
+    write_orphan(fixture.store, 6, NULL);
+    for (unsigned run = 0; run < 2; run++) { /* unclaimed after the first restart */
         store_close(fixture.store);
         open_store(&fixture);
-        assert_in_range(used(fixture.store), 1, MIB); /* whole blocks of the disk */
+        assert_in_range(used(fixture.store), 1, MIB); /* rounded up to disk blocks */
     }
     staging = store_take_orphan(fixture.store, &id, note);
     assert_non_null(staging);
@@ -2372,7 +2381,7 @@ static void what_was_being_written_is_there_for_the_next_worker(void **state)
     assert_string_equal(note, "8.fedcba9876543210");
     assert_null(store_take_orphan(fixture.store, &id, note));
     assert_ok(staging_open(staging, TEST_ERR));
-    program = dup(staging_fd(staging)); /* as it was sent to it */
+    program = dup(staging_fd(staging)); /* the application's descriptor */
     assert_true(staging_is_held(staging, false));
     assert_int_equal(close(program), 0);
     assert_false(staging_is_held(staging, true));
@@ -2382,11 +2391,11 @@ static void what_was_being_written_is_there_for_the_next_worker(void **state)
     open_store(&fixture);
     assert_null(store_take_orphan(fixture.store, &id, note));
     assert_true(store_has_block(fixture.store, id_block(5, 0)));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* Two workers in a row have ended while the same file was being written. */
-static void only_the_newest_that_was_left_of_a_file_counts(void **state)
+/* Several successive workers exited while the same file was being written. */
+static void only_the_newest_orphan_of_a_file_is_kept(void **state)
 {
     struct fixture fixture;
     struct staging_file *staging;
@@ -2394,13 +2403,13 @@ static void only_the_newest_that_was_left_of_a_file_counts(void **state)
     uint64_t id;
 
     (void)state;
-    begin(&fixture, "4MB");
-    for (unsigned i = 0; i < 5; i++) { /* in whatever order the folder lists them */
+    setup(&fixture, "4MB");
+    for (unsigned i = 0; i < 5; i++) { /* the directory's listing order must not matter */
         const char *notes[] = {"8.1", "8.2", "8.3", "8.4", "8.5"};
 
-        write_and_leave(fixture.store, 5, notes[i]);
+        write_orphan(fixture.store, 5, notes[i]);
     }
-    write_and_leave(fixture.store, 6, "8.6");
+    write_orphan(fixture.store, 6, "8.6");
     store_close(fixture.store);
     open_store(&fixture);
     for (unsigned i = 0; i < 2; i++) {
@@ -2411,10 +2420,10 @@ static void only_the_newest_that_was_left_of_a_file_counts(void **state)
     }
     assert_null(store_take_orphan(fixture.store, &id, note));
     assert_int_equal(used(fixture.store), 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void more_can_be_left_than_there_are_descriptors(void **state)
+static void orphans_can_outnumber_the_descriptor_limit(void **state)
 {
     struct fixture fixture;
     struct staging_file *staging;
@@ -2423,9 +2432,9 @@ static void more_can_be_left_than_there_are_descriptors(void **state)
     uint64_t id, count = 0;
 
     (void)state;
-    begin(&fixture, "4MB");
+    setup(&fixture, "4MB");
     for (uint64_t number = 1; number <= 300; number++) {
-        write_and_leave(fixture.store, number, "8.1");
+        write_orphan(fixture.store, number, "8.1");
     }
     store_close(fixture.store);
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &files), 0);
@@ -2440,7 +2449,7 @@ static void more_can_be_left_than_there_are_descriptors(void **state)
     assert_int_equal(count, 300);
     assert_int_equal(used(fixture.store), 0);
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &files), 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static bool count_block(void *context, uint64_t block_id, const struct tier_dir *dir)
@@ -2459,8 +2468,8 @@ static unsigned listed_blocks(struct store *store)
     return count;
 }
 
-/* A master that does not know the file would have them removed: of the only copy there is. */
-static void withheld_blocks_are_nobodys_affair_until_they_are_told(void **state)
+/* A master that does not know the file yet would order the only copy of its blocks removed. */
+static void withheld_blocks_are_hidden_until_reported(void **state)
 {
     struct fixture fixture;
     struct staging_options options = {.id = id_file(5), .reserve_bytes = 3};
@@ -2469,7 +2478,7 @@ static void withheld_blocks_are_nobodys_affair_until_they_are_told(void **state)
     struct cache_file *file;
 
     (void)state;
-    begin(&fixture, "4MB");
+    setup(&fixture, "4MB");
     assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
     assert_int_equal(pwrite(staging_fd(staging), "abc", 3, 0), 3);
     assert_ok(staging_commit_file(staging, &commit, &file, TEST_ERR));
@@ -2481,7 +2490,7 @@ static void withheld_blocks_are_nobodys_affair_until_they_are_told(void **state)
     assert_int_equal(fixture.notes.added, 1);
     assert_int_equal(listed_blocks(fixture.store), 1);
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 /* Alluxio's clients commit the last block first. */
@@ -2497,7 +2506,7 @@ static void blocks_are_written_in_any_order(void **state)
     static const uint32_t order[] = {2, 0, 1};
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     for (uint32_t i = 0; i < 3; i++) {
         struct block_writer_options options = {
             .facts = facts, .sequence = i, .reserve_bytes = MIB, .copy = true};
@@ -2508,7 +2517,7 @@ static void blocks_are_written_in_any_order(void **state)
                          ALX_ALREADY_EXISTS);
         for (uint32_t half = 0; half < (i == 2 ? 1 : 2); half++) {
             fill_pattern(data, MIB, id_file(9) + 2 * i + half);
-            /* In pieces that do not keep to pages. */
+            /* Append in pieces that are not page-aligned. */
             assert_ok(block_writer_append(writers[i], data, 1000, TEST_ERR));
             assert_ok(block_writer_append(writers[i], data + 1000, MIB - 1000, TEST_ERR));
         }
@@ -2529,10 +2538,10 @@ static void blocks_are_written_in_any_order(void **state)
     }
     store_put(file);
     free(data);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_block_that_is_given_up_leaves_nothing(void **state)
+static void an_aborted_block_leaves_nothing(void **state)
 {
     struct fixture fixture;
     struct block_writer_options options = {.facts = {.file_id = id_file(9),
@@ -2542,22 +2551,22 @@ static void a_block_that_is_given_up_leaves_nothing(void **state)
     struct block_writer *writer;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     assert_ok(block_writer_open(fixture.store, &options, &writer, TEST_ERR));
     assert_ok(block_writer_append(writer, "hello", 5, TEST_ERR));
     block_writer_abort(writer);
     wait_until(used(fixture.store) == 0);
     assert_null(store_get(fixture.store, id_file(9)));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void small_and_odd_block_sizes_have_pages_of_their_own(void **state)
+static void the_page_size_divides_small_and_odd_block_sizes(void **state)
 {
     struct fixture fixture;
     static const uint64_t sizes[] = {1, 100, 4096, 1000003, 3 * MIB + 512, 5 * MIB};
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
         struct file_facts facts = {.file_id = id_file(20 + i),
                                    .length_bytes = sizes[i] * 2 + (sizes[i] + 1) / 2,
@@ -2572,12 +2581,12 @@ static void small_and_odd_block_sizes_have_pages_of_their_own(void **state)
                          (sizes[i] + 1) / 2);
         store_put(file);
     }
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* --- Leases, moves, directories --- */
+/* --- Cache handles, moves, directories --- */
 
-static void the_presence_map_shows_pages_as_they_come(void **state)
+static void the_presence_map_shows_pages_as_they_arrive(void **state)
 {
     struct fixture fixture;
     struct file_facts facts = facts_of(7, 20 * MIB);
@@ -2586,7 +2595,7 @@ static void the_presence_map_shows_pages_as_they_come(void **state)
     int fd;
 
     (void)state;
-    begin(&fixture, "64MB");
+    setup(&fixture, "64MB");
     assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
     assert_true(fill(file, 0, 1));
     store_open_handle(file);
@@ -2600,10 +2609,10 @@ static void the_presence_map_shows_pages_as_they_come(void **state)
     assert_int_equal(pwrite(fd, "x", 1, 0), -1); /* read-only */
     store_put(file);
     store_close_handle(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void begin_with_two_tiers(struct fixture *fixture, const char *fast_quota)
+static void setup_two_tiers(struct fixture *fixture, const char *fast_quota)
 {
     char quota_text[96];
 
@@ -2620,7 +2629,7 @@ static void begin_with_two_tiers(struct fixture *fixture, const char *fast_quota
     open_store(fixture);
 }
 
-static void a_slow_disk_holds_up_no_other_directory(void **state)
+static void a_slow_disk_does_not_block_other_directories(void **state)
 {
     struct fixture fixture;
     struct staging_options options = {.id = id_file(2)};
@@ -2629,10 +2638,10 @@ static void a_slow_disk_holds_up_no_other_directory(void **state)
     struct index *slow;
 
     (void)state;
-    begin_with_two_tiers(&fixture, "4MB");
+    setup_two_tiers(&fixture, "4MB");
     slow = store_tiers(fixture.store)->dirs[1]->index;
-    assert_true(cache_whole(fixture.store, 1, 8 * MIB)); /* there */
-    index_lock(slow);                                    /* as while it syncs */
+    assert_true(cache_whole(fixture.store, 1, 8 * MIB)); /* goes to the lower tier */
+    index_lock(slow);                                    /* as during a sync */
     assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
     assert_ok(staging_commit_file(staging, &commit, NULL, TEST_ERR));
     store_run_once(fixture.store);
@@ -2640,7 +2649,7 @@ static void a_slow_disk_holds_up_no_other_directory(void **state)
     store_close(fixture.store);
     open_store(&fixture);
     assert_true(store_has_block(fixture.store, id_block(1, 0)));
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void files_move_between_tiers(void **state)
@@ -2650,12 +2659,12 @@ static void files_move_between_tiers(void **state)
     struct cache_file *file;
 
     (void)state;
-    begin_with_two_tiers(&fixture, "4MB");
+    setup_two_tiers(&fixture, "4MB");
     for (uint64_t i = 1; i <= 4; i++) {
         assert_true(cache_whole(fixture.store, i, MIB));
     }
     assert_int_equal(store_tier_usage(fixture.store, 1).used_bytes, 0);
-    assert_true(cache_whole(fixture.store, 5, 2 * MIB)); /* the lower tier has room */
+    assert_true(cache_whole(fixture.store, 5, 2 * MIB)); /* the lower tier has space */
     assert_ok(store_move(fixture.store, id_file(1), "HDD", TEST_ERR));
     assert_int_equal(store_tier_usage(fixture.store, 0).used_bytes, 3 * MIB);
     file = store_get(fixture.store, id_file(1));
@@ -2668,18 +2677,18 @@ static void files_move_between_tiers(void **state)
     open_store(&fixture);
     assert_int_equal(store_tier_usage(fixture.store, 0).used_bytes, 4 * MIB);
     assert_int_equal(store_tier_usage(fixture.store, 1).used_bytes, 2 * MIB);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void *move_down(void *store)
 {
     struct alx_error err = {0};
 
-    (void)!store_move(store, id_file(1), "HDD", &err); /* it may be dropped meanwhile */
+    (void)!store_move(store, id_file(1), "HDD", &err); /* the file may be dropped meanwhile */
     return NULL;
 }
 
-/* In blocks of 32 MiB. */
+/* Write a block of file 1, whose block size is 32 MiB. */
 static void write_block(struct store *store, uint32_t sequence, size_t bytes)
 {
     struct block_writer_options options = {
@@ -2694,7 +2703,7 @@ static void write_block(struct store *store, uint32_t sequence, size_t bytes)
     free(data);
 }
 
-static void what_is_written_during_a_move_is_kept_and_counted(void **state)
+static void a_write_during_a_move_is_kept_and_counted(void **state)
 {
     struct fixture fixture;
     struct cache_file *file;
@@ -2703,7 +2712,7 @@ static void what_is_written_during_a_move_is_kept_and_counted(void **state)
     int fd;
 
     (void)state;
-    begin_with_two_tiers(&fixture, "48MB");
+    setup_two_tiers(&fixture, "48MB");
     write_block(fixture.store, 0, 32 * MIB);
     assert_int_equal(pthread_create(&mover, NULL, move_down, fixture.store), 0);
     wait_until(store_tier_usage(fixture.store, 1).used_bytes > 0);
@@ -2717,7 +2726,7 @@ static void what_is_written_during_a_move_is_kept_and_counted(void **state)
     assert_int_equal(pread(fd, &byte, 1, 32 * MIB), 1);
     assert_int_equal(byte, 2);
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void a_file_that_outgrows_its_tier_moves_down(void **state)
@@ -2728,7 +2737,7 @@ static void a_file_that_outgrows_its_tier_moves_down(void **state)
     int fd;
 
     (void)state;
-    begin_with_two_tiers(&fixture, "48MB");
+    setup_two_tiers(&fixture, "48MB");
     write_block(fixture.store, 0, 32 * MIB);
     assert_int_equal(used(fixture.store), 32 * MIB);
     write_block(fixture.store, 1, 32 * MIB);
@@ -2738,24 +2747,24 @@ static void a_file_that_outgrows_its_tier_moves_down(void **state)
     assert_int_equal(pread(fd, &byte, 1, 32 * MIB - 1), 1);
     assert_int_equal(byte, 1);
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* The index of the lower tier is slow: until it has the record, the name in the upper one stays. */
-static void a_file_is_begun_in_a_tier_that_can_hold_it(void **state)
+/* The expected size selects the tier, even if that tier has to evict first. */
+static void a_file_is_created_in_a_tier_that_can_hold_it(void **state)
 {
     struct fixture fixture;
     struct staging_options options = {.id = id_file(2), .expected_bytes = 30 * MIB};
     struct staging_file *staging;
 
     (void)state;
-    begin_with_two_tiers(&fixture, "4MB");
-    assert_true(cache_whole(fixture.store, 1, 40 * MIB)); /* it has to go for that */
+    setup_two_tiers(&fixture, "4MB");
+    assert_true(cache_whole(fixture.store, 1, 40 * MIB)); /* must be evicted for the new file */
     assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
     assert_ok(staging_reserve(staging, 30 * MIB, DEADLINE_MS, TEST_ERR));
     assert_int_equal(used(fixture.store), 0);
     staging_abort(staging);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void a_staging_file_that_outgrows_its_tier_moves_down(void **state)
@@ -2768,7 +2777,7 @@ static void a_staging_file_that_outgrows_its_tier_moves_down(void **state)
     char note[STAGING_NOTE_BYTES], byte = 0;
 
     (void)state;
-    begin_with_two_tiers(&fixture, "4MB");
+    setup_two_tiers(&fixture, "4MB");
     assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
     assert_int_equal(pwrite(staging_fd(staging), "x", 1, 7), 1);
     assert_int_equal(staging_reserve(staging, 4 * MIB, UINT32_MAX, &err), ALX_RESOURCE_EXHAUSTED);
@@ -2785,7 +2794,7 @@ static void a_staging_file_that_outgrows_its_tier_moves_down(void **state)
     assert_int_equal(pread(staging_fd(staging), &byte, 1, 7), 1);
     assert_int_equal(byte, 'x');
     staging_abort(staging);
-    /* The kernel writes without asking. */
+    /* The kernel writes without reserving space first. */
     options = (struct staging_options){.id = id_file(3)};
     assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
     for (uint32_t page = 0; page < 6; page++) {
@@ -2800,9 +2809,10 @@ static void a_staging_file_that_outgrows_its_tier_moves_down(void **state)
     check_page(file, 5);
     store_put(file);
     assert_int_equal(used(fixture.store), 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
+/* The lower tier's index is slow. Until it has the record, the file stays in the upper tier. */
 static void a_moved_file_leaves_its_successor_alone(void **state)
 {
     struct fixture fixture;
@@ -2812,7 +2822,7 @@ static void a_moved_file_leaves_its_successor_alone(void **state)
     pthread_t mover;
 
     (void)state;
-    begin_with_two_tiers(&fixture, "4MB");
+    setup_two_tiers(&fixture, "4MB");
     slow = store_tiers(fixture.store)->dirs[1]->index;
     assert_true(cache_whole(fixture.store, 1, MIB));
     index_lock(slow);
@@ -2827,7 +2837,7 @@ static void a_moved_file_leaves_its_successor_alone(void **state)
     name_of(file, path);
     assert_int_equal(access(path, F_OK), 0);
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
 static void a_directory_that_vanishes_is_lost_and_the_others_serve(void **state)
@@ -2856,9 +2866,9 @@ static void a_directory_that_vanishes_is_lost_and_the_others_serve(void **state)
     place_configure(&fixture.place, paths, "alluxio.worker.tieredstore.level0.dirs.quota=8MB,4MB",
                     NULL);
     open_store(&fixture);
-    assert_true(cache_whole(fixture.store, 1, MIB)); /* in the one with more room */
+    assert_true(cache_whole(fixture.store, 1, MIB)); /* goes to the directory with more space */
     assert_int_equal(umount2(path, MNT_DETACH), 0);
-    store_run_once(fixture.store); /* the check of the directories */
+    store_run_once(fixture.store); /* checks the directories */
     assert_true(store_dir_lost(fixture.store, store_tiers(fixture.store)->dirs[0]));
     assert_false(store_has_block(fixture.store, id_block(1, 0)));
     assert_int_equal(store_tier_usage(fixture.store, 0).capacity_bytes, 4 * MIB);
@@ -2868,8 +2878,8 @@ static void a_directory_that_vanishes_is_lost_and_the_others_serve(void **state)
     place_remove(&fixture.place);
 }
 
-/* Two directories, of which files go to the first one. */
-static void begin_with_two_dirs(struct fixture *fixture)
+/* Configure two directories. New files go to the first. */
+static void setup_two_dirs(struct fixture *fixture)
 {
     char paths[256];
 
@@ -2908,36 +2918,36 @@ static void write_unpersisted_block(struct store *store, uint32_t sequence)
     free(data);
 }
 
-/* The first disk was away while the last block was written. */
-static void blocks_that_are_in_one_directory_alone_are_kept(void **state)
+/* The first disk was unavailable while the last block was written. */
+static void blocks_split_across_directories_are_kept(void **state)
 {
     struct fixture fixture;
-    char folder[96], path[PATH_MAX], away[PATH_MAX];
+    char folder[96], path[PATH_MAX], moved[PATH_MAX];
 
     (void)state;
-    begin_with_two_dirs(&fixture);
+    setup_two_dirs(&fixture);
     (void)snprintf(path, sizeof(path), "%s/on", fixture.place.root);
-    (void)snprintf(away, sizeof(away), "%s/away", fixture.place.root);
+    (void)snprintf(moved, sizeof(moved), "%s/away", fixture.place.root);
     assert_int_equal(mkdir(path, 0755), 0);
     open_store(&fixture);
     write_unpersisted_block(fixture.store, 0);
     write_unpersisted_block(fixture.store, 1);
     assert_int_equal(dir_of(fixture.store, 1), 0);
     store_close(fixture.store);
-    assert_int_equal(rename(path, away), 0);
+    assert_int_equal(rename(path, moved), 0);
     open_store(&fixture);
     write_unpersisted_block(fixture.store, 2);
     store_close(fixture.store);
-    assert_int_equal(rename(away, path), 0);
+    assert_int_equal(rename(moved, path), 0);
     open_store(&fixture);
     assert_true(store_has_block(fixture.store, id_block(1, 0)));
     assert_true(store_has_block(fixture.store, id_block(1, 1)));
     (void)snprintf(folder, sizeof(folder), "%s/two", fixture.place.root);
     assert_true(find_cache_file(folder, 1, ".", path));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void what_may_not_be_evicted_moves_down_for_who_waits(void **state)
+static void unevictable_files_move_down_for_a_waiting_writer(void **state)
 {
     struct fixture fixture;
     struct staging_options options = {.id = id_file(3), .reserve_bytes = MIB};
@@ -2945,7 +2955,7 @@ static void what_may_not_be_evicted_moves_down_for_who_waits(void **state)
     struct cache_file *file;
 
     (void)state;
-    begin_with_two_tiers(&fixture, "4MB");
+    setup_two_tiers(&fixture, "4MB");
     write_unpersisted(fixture.store, 1, 2 * MIB);
     write_unpersisted(fixture.store, 2, MIB);
     assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
@@ -2957,10 +2967,10 @@ static void what_may_not_be_evicted_moves_down_for_who_waits(void **state)
     check_page(file, 1);
     store_put(file);
     staging_abort(staging);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void what_may_not_be_evicted_makes_room_beside_itself(void **state)
+static void unevictable_files_move_within_a_tier_to_free_space(void **state)
 {
     struct fixture fixture;
     struct staging_options options = {.id = id_file(3), .reserve_bytes = MIB};
@@ -2968,7 +2978,7 @@ static void what_may_not_be_evicted_makes_room_beside_itself(void **state)
     char path[PATH_MAX];
 
     (void)state;
-    begin_with_two_dirs(&fixture); /* of 8 and 4 MiB */
+    setup_two_dirs(&fixture); /* 8 MiB and 4 MiB */
     (void)snprintf(path, sizeof(path), "%s/on", fixture.place.root);
     assert_int_equal(mkdir(path, 0755), 0);
     open_store(&fixture);
@@ -2982,16 +2992,16 @@ static void what_may_not_be_evicted_makes_room_beside_itself(void **state)
     assert_int_equal(dir_of(fixture.store, 1), 0);
     assert_int_equal(dir_of(fixture.store, 2), 1);
     staging_abort(staging);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void what_is_read_again_moves_up_and_what_is_cold_down(void **state)
+static void reread_files_move_up_and_cold_files_down(void **state)
 {
     struct fixture fixture;
     struct sim_clock clock;
 
     (void)state;
-    begin_with_two_tiers(&fixture, "4MB");
+    setup_two_tiers(&fixture, "4MB");
     store_close(fixture.store);
     sim_clock_init(&clock, 0);
     sim_clock_advance_ms(&clock, 1);
@@ -3002,8 +3012,9 @@ static void what_is_read_again_moves_up_and_what_is_cold_down(void **state)
     }
     assert_int_equal(dir_of(fixture.store, 5), 1);
     store_note_read(fixture.store, id_file(5));
-    store_note_read(fixture.store, id_file(5)); /* still the same reader */
-    /* A move is given up when somebody uses the file, as dir_of() does: the next read begins another one. */
+    store_note_read(fixture.store, id_file(5)); /* counts as the same read */
+    /* A move is aborted if the file is in use, as in dir_of(). The next read starts another
+     * move. */
     for (unsigned ms = 10; dir_of(fixture.store, 5) != 0; ms *= 2) {
         assert_true(ms < DEADLINE_MS);
         sim_clock_advance_ms(&clock, 2000);
@@ -3012,17 +3023,17 @@ static void what_is_read_again_moves_up_and_what_is_cold_down(void **state)
     }
     assert_int_equal(dir_of(fixture.store, 1), 1);
     assert_int_equal(dir_of(fixture.store, 2), 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* A tier above may be memory, which a reboot empties. */
-static void what_is_only_here_does_not_move_up(void **state)
+/* An upper tier may be in memory, which a reboot clears. */
+static void unpersisted_files_do_not_move_up(void **state)
 {
     struct fixture fixture;
     struct sim_clock clock;
 
     (void)state;
-    begin_with_two_tiers(&fixture, "4MB");
+    setup_two_tiers(&fixture, "4MB");
     store_close(fixture.store);
     sim_clock_init(&clock, 0);
     sim_clock_advance_ms(&clock, 1);
@@ -3034,18 +3045,18 @@ static void what_is_only_here_does_not_move_up(void **state)
         assert_ok(store_move(fixture.store, id_file(i), "HDD", TEST_ERR));
         store_note_read(fixture.store, id_file(i));
     }
-    assert_ok(store_move(fixture.store, id_file(1), "", TEST_ERR)); /* for a reader */
+    assert_ok(store_move(fixture.store, id_file(1), "", TEST_ERR)); /* promotion for a reader */
     assert_int_equal(dir_of(fixture.store, 1), 1);
     sim_clock_advance_ms(&clock, 2000);
     store_note_read(fixture.store, id_file(1));
-    store_note_read(fixture.store, id_file(2)); /* it goes up after the other one would have */
+    store_note_read(fixture.store, id_file(2)); /* queued for promotion after file 1 */
     wait_until(store_tier_usage(fixture.store, 0).used_bytes == 2 * MIB &&
                store_tier_usage(fixture.store, 1).used_bytes == MIB);
     assert_int_equal(dir_of(fixture.store, 1), 1);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* As after a failed write. */
+/* Leave @index closed, as after a failed write. */
 static void break_index(struct fixture *fixture, struct index *index)
 {
     struct alx_error err = {0};
@@ -3062,16 +3073,16 @@ static void break_index(struct fixture *fixture, struct index *index)
     index_close(other);
 }
 
-static void what_is_only_here_is_kept_until_its_copy_is_safe(void **state)
+static void a_move_keeps_an_unpersisted_source_until_the_copy_is_durable(void **state)
 {
     struct fixture fixture;
-    char paths[2][PATH_MAX], path[PATH_MAX], away[PATH_MAX];
+    char paths[2][PATH_MAX], path[PATH_MAX], moved[PATH_MAX];
     struct cache_file *file;
     struct index *slow;
     pthread_t mover;
 
     (void)state;
-    begin_with_two_tiers(&fixture, "4MB");
+    setup_two_tiers(&fixture, "4MB");
     log_set_level(LOG_LEVEL_OFF);
     slow = store_tiers(fixture.store)->dirs[1]->index;
     for (uint64_t i = 1; i <= 2; i++) {
@@ -3093,14 +3104,14 @@ static void what_is_only_here_is_kept_until_its_copy_is_safe(void **state)
 
     break_index(&fixture, slow);
     (void)snprintf(path, sizeof(path), "%s/slow/alluxioworker/.index", fixture.place.root);
-    (void)snprintf(away, sizeof(away), "%s/away", fixture.place.root);
-    assert_int_equal(rename(path, away), 0); /* so it stays broken */
+    (void)snprintf(moved, sizeof(moved), "%s/away", fixture.place.root);
+    assert_int_equal(rename(path, moved), 0); /* prevent the index from reopening */
     assert_int_equal(close(open(path, O_WRONLY | O_CREAT, 0644)), 0);
     assert_ok(store_move(fixture.store, id_file(2), "HDD", TEST_ERR));
     assert_int_equal(access(paths[1], F_OK), 0);
     assert_int_equal(store_tier_usage(fixture.store, 0).used_bytes, MIB);
     assert_int_equal(unlink(path), 0);
-    assert_int_equal(rename(away, path), 0);
+    assert_int_equal(rename(moved, path), 0);
     wait_until(access(paths[1], F_OK) != 0 && store_tier_usage(fixture.store, 0).used_bytes == 0);
     store_close(fixture.store);
     open_store(&fixture);
@@ -3113,17 +3124,17 @@ static void what_is_only_here_is_kept_until_its_copy_is_safe(void **state)
     wait_until(store_tier_usage(fixture.store, 0).used_bytes +
                    store_tier_usage(fixture.store, 1).used_bytes ==
                2 * MIB);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void what_is_appended_during_a_move_is_counted_once(void **state)
+static void an_append_during_a_move_is_counted_once(void **state)
 {
     const uint64_t old = 56 * MIB + 100, next = old + 7;
     struct fixture fixture;
     pthread_t mover;
 
     (void)state;
-    begin_with_two_tiers(&fixture, "60MB");
+    setup_two_tiers(&fixture, "60MB");
     assert_true(cache_whole(fixture.store, 1, old));
     assert_int_equal(pthread_create(&mover, NULL, move_down, fixture.store), 0);
     wait_until(store_tier_usage(fixture.store, 1).used_bytes > 0);
@@ -3132,21 +3143,21 @@ static void what_is_appended_during_a_move_is_counted_once(void **state)
     assert_int_equal(store_tier_usage(fixture.store, 0).used_bytes +
                          store_tier_usage(fixture.store, 1).used_bytes,
                      next);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void what_is_only_here_leaves_a_disk_that_turned_read_only(void **state)
+static void unpersisted_files_move_off_a_read_only_disk(void **state)
 {
     struct fixture fixture;
     struct cache_file *file;
     char path[PATH_MAX];
-    int64_t saved = (int64_t)id_file(3);
+    int64_t persisted = (int64_t)id_file(3);
 
     (void)state;
     if (geteuid() != 0) {
         skip();
     }
-    begin_with_two_dirs(&fixture);
+    setup_two_dirs(&fixture);
     (void)snprintf(path, sizeof(path), "%s/on", fixture.place.root);
     assert_int_equal(mkdir(path, 0755), 0);
     open_store(&fixture);
@@ -3154,34 +3165,34 @@ static void what_is_only_here_leaves_a_disk_that_turned_read_only(void **state)
     write_unpersisted(fixture.store, 2, 2 * MIB);
     write_unpersisted(fixture.store, 3, MIB);
     assert_int_equal(dir_of(fixture.store, 2), 0);
-    file = store_get(fixture.store, id_file(3)); /* somebody reads it: it stays where it is */
+    file = store_get(fixture.store, id_file(3)); /* a file in use is not moved */
     if (mount(path, path, NULL, MS_BIND, NULL) != 0 ||
         mount(NULL, path, NULL, MS_REMOUNT | MS_BIND | MS_RDONLY, NULL) != 0) {
         skip();
     }
-    store_run_once(fixture.store); /* the check of the directories */
+    store_run_once(fixture.store); /* checks the directories */
     assert_true(store_dir_lost(fixture.store, store_tiers(fixture.store)->dirs[0]));
     assert_false(store_has_block(fixture.store, id_block(1, 0)));
     assert_true(store_has_block(fixture.store, id_block(3, 0)));
     check_page(file, 0);
     wait_until(dir_of(fixture.store, 2) == 1);
-    store_set_persisted(fixture.store, &saved, 1); /* the under file system has it now */
+    store_set_persisted(fixture.store, &persisted, 1); /* the UFS has it now */
     assert_false(store_has_block(fixture.store, id_block(3, 0)));
     store_put(file);
 
-    /* The disk is mended. What is in both directories is there once. */
+    /* The disk is repaired. A file present in both directories is kept only once. */
     store_close(fixture.store);
     assert_int_equal(umount2(path, MNT_DETACH), 0);
     open_store(&fixture);
     wait_until(used(fixture.store) == 4 * MIB);
-    assert_int_equal(dir_of(fixture.store, 2), 1); /* the newer one */
+    assert_int_equal(dir_of(fixture.store, 2), 1); /* the newer copy */
     file = store_get(fixture.store, id_file(2));
     check_page(file, 1);
     store_put(file);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void what_leaves_a_failed_disk_goes_to_another_one(void **state)
+static void files_on_a_failed_disk_move_to_a_disk_not_to_memory(void **state)
 {
     struct fixture fixture = {0};
     struct cache_file *file;
@@ -3199,7 +3210,7 @@ static void what_leaves_a_failed_disk_goes_to_another_one(void **state)
                     "alluxio.worker.tieredstore.level1.alias=HDD", paths,
                     "alluxio.worker.tieredstore.level1.dirs.quota=8MB,4MB", NULL);
     open_store(&fixture);
-    for (unsigned i = 0; i < 3; i++) { /* whatever is below this test */
+    for (unsigned i = 0; i < 3; i++) { /* regardless of the actual file system */
         fixture.store->tiers.dirs[i]->memory_backed = i == 0;
     }
     write_unpersisted(fixture.store, 1, MIB);
@@ -3214,15 +3225,15 @@ static void what_leaves_a_failed_disk_goes_to_another_one(void **state)
     wait_until(dir_of(fixture.store, 1) != 1);
     assert_int_equal(dir_of(fixture.store, 1), 2);
     store_close(fixture.store);
-    assert_int_equal(access(path, F_OK), 0); /* should the other one fail, too */
+    assert_int_equal(access(path, F_OK), 0); /* kept in case the other disk fails too */
     open_store(&fixture);
     assert_int_equal(dir_of(fixture.store, 1), 2);
     wait_until(access(path, F_OK) != 0);
-    check_by_sums(&fixture, 1);
-    end(&fixture);
+    verify_checksums(&fixture, 1);
+    teardown(&fixture);
 }
 
-/* As of a dead disk: reading there is EIO. */
+/* Make reads of @file fail with EIO, as on a failed disk. */
 static void break_descriptor(struct cache_file *file)
 {
     int fd, broken = open("/proc/self/mem", O_RDONLY | O_CLOEXEC);
@@ -3233,14 +3244,14 @@ static void break_descriptor(struct cache_file *file)
     (void)close(broken);
 }
 
-static void what_cannot_be_read_any_more_is_given_up(void **state)
+static void an_unreadable_file_is_dropped(void **state)
 {
     struct fixture fixture;
     struct cache_file *file;
     char path[PATH_MAX];
 
     (void)state;
-    begin_with_two_dirs(&fixture);
+    setup_two_dirs(&fixture);
     (void)snprintf(path, sizeof(path), "%s/on", fixture.place.root);
     assert_int_equal(mkdir(path, 0755), 0);
     open_store(&fixture);
@@ -3252,21 +3263,21 @@ static void what_cannot_be_read_any_more_is_given_up(void **state)
     store_put(file);
     wait_until(!store_has_block(fixture.store, id_block(1, 0)));
     wait_until(dir_of(fixture.store, 2) == 1);
-    /* It is still on the disk, and the next life may have better luck. */
+    /* The file is still on disk and may be readable after a restart. */
     store_close(fixture.store);
     open_store(&fixture);
     assert_int_equal(dir_of(fixture.store, 1), 0);
-    end(&fixture);
+    teardown(&fixture);
 }
 
-static void a_directory_that_is_not_there_at_the_start_is_done_without(void **state)
+static void a_directory_missing_at_startup_is_skipped(void **state)
 {
     struct fixture fixture;
     struct alx_error err = {0};
     char path[PATH_MAX];
 
     (void)state;
-    begin_with_two_dirs(&fixture); /* the first one's disk is not mounted */
+    setup_two_dirs(&fixture); /* the first one's disk is not mounted */
     open_store(&fixture);
     assert_true(store_dir_lost(fixture.store, store_tiers(fixture.store)->dirs[0]));
     assert_int_equal(store_tier_usage(fixture.store, 0).capacity_bytes, 4 * MIB);
@@ -3280,11 +3291,11 @@ static void a_directory_that_is_not_there_at_the_start_is_done_without(void **st
     open_store(&fixture);
     assert_int_equal(store_tier_usage(fixture.store, 0).capacity_bytes, 12 * MIB);
     assert_true(store_has_block(fixture.store, id_block(1, 0)));
-    end(&fixture);
+    teardown(&fixture);
 }
 
-/* Before open_store(). The disk has 64 MiB, and the quota is no less. */
-static void begin_on_small_disk(struct fixture *fixture, char disk[PATH_MAX])
+/* Mount a 64 MiB disk and configure an equal quota. The caller then calls open_store(). */
+static void setup_small_disk(struct fixture *fixture, char disk[PATH_MAX])
 {
     if (geteuid() != 0) {
         skip();
@@ -3302,12 +3313,12 @@ static void begin_on_small_disk(struct fixture *fixture, char disk[PATH_MAX])
                     "alluxio.worker.tieredstore.level0.dirs.quota=64MB", NULL);
 }
 
-/* The same, on a disk that keeps a fifth of its room for root. */
-static void begin_on_ext4(struct fixture *fixture, char disk[PATH_MAX])
+/* Like setup_small_disk(), on an ext4 disk that reserves a fifth of its space for root. */
+static void setup_ext4(struct fixture *fixture, char disk[PATH_MAX])
 {
     char command[PATH_MAX + 128];
 
-    begin_on_small_disk(fixture, disk);
+    setup_small_disk(fixture, disk);
     assert_int_equal(umount2(disk, 0), 0);
     (void)snprintf(command, sizeof(command),
                    "cd %s && truncate -s 96M image && mkfs.ext4 -q -b 4096 -m 20 image &&"
@@ -3319,7 +3330,7 @@ static void begin_on_ext4(struct fixture *fixture, char disk[PATH_MAX])
     }
 }
 
-static void end_on_small_disk(struct fixture *fixture, const char *disk)
+static void teardown_small_disk(struct fixture *fixture, const char *disk)
 {
     store_close(fixture->store);
     assert_int_equal(umount2(disk, MNT_DETACH), 0);
@@ -3338,7 +3349,7 @@ static void fill_disk(const char *path)
     (void)close(fd);
 }
 
-static void a_full_disk_is_no_room_not_an_error(void **state)
+static void a_full_disk_is_out_of_space_not_lost(void **state)
 {
     struct fixture fixture;
     struct file_facts facts = facts_of(1, 32 * MIB);
@@ -3350,9 +3361,9 @@ static void a_full_disk_is_no_room_not_an_error(void **state)
     char disk[PATH_MAX], path[PATH_MAX];
 
     (void)state;
-    begin_on_small_disk(&fixture, disk);
+    setup_small_disk(&fixture, disk);
     open_store(&fixture);
-    /* The disk would do for the quota, but somebody else fills most of it. */
+    /* The disk is large enough for the quota, but another process fills most of it. */
     (void)snprintf(path, sizeof(path), "%s/one/other", fixture.place.root);
     int other = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     assert_true(other >= 0);
@@ -3368,36 +3379,36 @@ static void a_full_disk_is_no_room_not_an_error(void **state)
     assert_int_equal(code, ALX_RESOURCE_EXHAUSTED);
     store_unreserve(file, (32 - (page - 1)) * (uint64_t)MIB);
     store_claim_end(&claim, NULL);
-    /* Nothing more goes there for a while; what is there is served. */
+    /* The directory takes no new data for a while, but still serves what it has. */
     assert_int_equal(store_reserve(file, MIB, &err), ALX_RESOURCE_EXHAUSTED);
     assert_false(store_dir_lost(fixture.store, store_tiers(fixture.store)->dirs[0]));
     assert_true(store_ready_bytes(file, 0, MIB) == MIB);
     store_put(file);
-    end_on_small_disk(&fixture, disk);
+    teardown_small_disk(&fixture, disk);
     free(data);
 }
 
-/* Else it would never learn what it may evict. */
+/* Otherwise the worker would never learn what it may evict. */
 static void a_worker_joins_with_a_full_disk(void **state)
 {
     struct fixture fixture;
     char disk[PATH_MAX], other[PATH_MAX], note[PATH_MAX];
 
     (void)state;
-    begin_on_small_disk(&fixture, disk);
+    setup_small_disk(&fixture, disk);
     open_store(&fixture);
     (void)snprintf(other, sizeof(other), "%s/one/other", fixture.place.root);
     (void)snprintf(note, sizeof(note), "%s/one/alluxioworker/.cluster", fixture.place.root);
     fill_disk(other);
-    join(fixture.store, "one", 1000, 0);
+    join_cluster(fixture.store, "one", 1000, 0);
     assert_int_not_equal(access(note, F_OK), 0);
     assert_int_equal(unlink(other), 0);
-    join(fixture.store, "one", 1000, 0);
+    join_cluster(fixture.store, "one", 1000, 0);
     assert_int_equal(access(note, F_OK), 0);
-    end_on_small_disk(&fixture, disk);
+    teardown_small_disk(&fixture, disk);
 }
 
-/* What a store sends, in pieces that end anywhere. */
+/* Deliver @data as a UFS does, in unaligned pieces. */
 static bool pour(struct page_pour *pour, const uint8_t *data, size_t bytes)
 {
     struct sink *sink = store_pour_sink(pour);
@@ -3409,7 +3420,7 @@ static bool pour(struct page_pour *pour, const uint8_t *data, size_t bytes)
     return took;
 }
 
-static void pages_come_in_pieces_where_the_cache_lies_in_memory(void **state)
+static void pages_are_streamed_into_a_memory_backed_cache(void **state)
 {
     struct fixture fixture;
     const size_t bytes = 2 * MIB + 5000;
@@ -3425,7 +3436,7 @@ static void pages_come_in_pieces_where_the_cache_lies_in_memory(void **state)
     int fd;
 
     (void)state;
-    begin_on_small_disk(&fixture, disk);
+    setup_small_disk(&fixture, disk);
     open_store(&fixture);
     fill_pattern(data, bytes, 1);
     assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
@@ -3433,7 +3444,7 @@ static void pages_come_in_pieces_where_the_cache_lies_in_memory(void **state)
     assert_ok(store_reserve(file, bytes, TEST_ERR));
     poured = store_pour_new(&claim);
     assert_non_null(poured);
-    assert_true(pour(poured, data + 1, MIB + 5)); /* cut off there, and begun anew */
+    assert_true(pour(poured, data + 1, MIB + 5)); /* an interrupted transfer, retried below */
     assert_true(pour(poured, data, bytes));
     assert_ok(store_pour_end(poured, TEST_ERR));
     assert_int_equal(store_first_not_ready(file, 0, 3), 0);
@@ -3449,7 +3460,7 @@ static void pages_come_in_pieces_where_the_cache_lies_in_memory(void **state)
     assert_true(fill(file, 0, 1));
     store_put(file);
 
-    /* The next life finds the same bytes, by their checksums. */
+    /* After a restart, the same bytes are found and pass their checksums. */
     store_close(fixture.store);
     open_store(&fixture);
     assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
@@ -3462,14 +3473,14 @@ static void pages_come_in_pieces_where_the_cache_lies_in_memory(void **state)
     assert_memory_equal(got, data, bytes);
     store_put(file);
 
-    /* Leases of the life before may have pages that the index has not. */
+    /* Cache handles from before the restart may use pages that the index does not list. */
     assert_ok(store_obtain(fixture.store, &part, &file, TEST_ERR));
     assert_true(store_claim(file, PAGE_ABSENT, 1, 1, &claim));
     assert_null(store_pour_new(&claim));
     store_claim_end(&claim, NULL);
     store_put(file);
 
-    /* Others have filled the memory. */
+    /* Other processes have filled the tmpfs. */
     assert_ok(store_obtain(fixture.store, &large, &file, TEST_ERR));
     assert_true(store_claim(file, PAGE_ABSENT, 0, 3, &claim));
     assert_ok(store_reserve(file, 3 * MIB, TEST_ERR));
@@ -3482,16 +3493,16 @@ static void pages_come_in_pieces_where_the_cache_lies_in_memory(void **state)
     store_pour_free(poured);
     assert_ok(cache_file_fd(file, &fd, TEST_ERR));
     assert_int_equal(fstat(fd, &status), 0);
-    assert_int_equal(status.st_blocks, 0); /* what came of it is gone */
+    assert_int_equal(status.st_blocks, 0); /* the partial data was discarded */
     store_unreserve(file, 3 * MIB);
     store_claim_end(&claim, &err);
     store_put(file);
-    end_on_small_disk(&fixture, disk);
+    teardown_small_disk(&fixture, disk);
     free(data);
     free(got);
 }
 
-/* A file of 5000 bytes, which take 8192 of a disk. */
+/* Cache a file of 5000 bytes, which takes 8192 bytes on disk. */
 static enum alx_code cache_small(struct store *store, uint64_t number)
 {
     static const uint8_t data[5000];
@@ -3515,7 +3526,7 @@ static enum alx_code cache_small(struct store *store, uint64_t number)
     return code;
 }
 
-static void a_disk_that_is_full_before_its_quota_goes_on_caching(void **state)
+static void a_disk_that_fills_before_its_quota_keeps_caching(void **state)
 {
     struct fixture fixture;
     struct sim_clock clock;
@@ -3523,7 +3534,7 @@ static void a_disk_that_is_full_before_its_quota_goes_on_caching(void **state)
     uint64_t number = 1;
 
     (void)state;
-    begin_on_small_disk(&fixture, disk);
+    setup_small_disk(&fixture, disk);
     sim_clock_init(&clock, 0);
     fixture.clock = &clock.clock;
     open_store(&fixture);
@@ -3531,27 +3542,28 @@ static void a_disk_that_is_full_before_its_quota_goes_on_caching(void **state)
         number++;
     }
     assert_true(used(fixture.store) < 48 * MIB);
-    /* Each refusal makes the directory pause again. */
+    /* Each failed write pauses the directory again. */
     wait_until((sim_clock_advance_ms(&clock, 10000), cache_small(fixture.store, number)) == ALX_OK);
     assert_false(store_has_block(fixture.store, id_block(1, 0)));
-    /* And once the disk has room, as much is cached as before. */
+    /* Once the disk has free space again, the cache holds as much as before. */
     store_free_all(fixture.store);
     store_run_once(fixture.store);
     assert_true(cache_whole(fixture.store, 1, 48 * MIB));
-    end_on_small_disk(&fixture, disk);
+    teardown_small_disk(&fixture, disk);
 }
 
-/* The index is written meanwhile, and takes what was free a moment ago. */
-static bool fill_but(int fd, off_t bytes)
+/* Fill the disk except for @bytes. Return false if a concurrent index write took some of the free
+ * space. */
+static bool fill_disk_except(int fd, off_t bytes)
 {
-    struct statvfs room;
+    struct statvfs space;
 
     assert_int_equal(ftruncate(fd, 0), 0);
-    assert_int_equal(fstatvfs(fd, &room), 0);
-    return posix_fallocate(fd, 0, (off_t)(room.f_bavail * room.f_frsize) - bytes) == 0;
+    assert_int_equal(fstatvfs(fd, &space), 0);
+    return posix_fallocate(fd, 0, (off_t)(space.f_bavail * space.f_frsize) - bytes) == 0;
 }
 
-static void a_full_disk_is_noticed_for_who_writes_by_himself(void **state)
+static void staging_reservations_detect_a_full_disk(void **state)
 {
     struct fixture fixture;
     struct sim_clock clock;
@@ -3561,7 +3573,7 @@ static void a_full_disk_is_noticed_for_who_writes_by_himself(void **state)
     char disk[PATH_MAX], path[PATH_MAX];
 
     (void)state;
-    begin_on_small_disk(&fixture, disk);
+    setup_small_disk(&fixture, disk);
     sim_clock_init(&clock, 0);
     fixture.clock = &clock.clock;
     open_store(&fixture);
@@ -3569,7 +3581,7 @@ static void a_full_disk_is_noticed_for_who_writes_by_himself(void **state)
     (void)snprintf(path, sizeof(path), "%s/one/other", fixture.place.root);
     int other = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     assert_true(other >= 0);
-    wait_until(fill_but(other, 4 * (off_t)MIB));
+    wait_until(fill_disk_except(other, 4 * (off_t)MIB));
     assert_int_equal(close(other), 0);
     assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
     assert_int_equal(staging_reserve(staging, 8 * MIB, 0, &err), ALX_RESOURCE_EXHAUSTED);
@@ -3577,14 +3589,14 @@ static void a_full_disk_is_noticed_for_who_writes_by_himself(void **state)
                ALX_OK);
     assert_false(store_has_block(fixture.store, id_block(1, 0)));
     staging_abort(staging);
-    end_on_small_disk(&fixture, disk);
+    teardown_small_disk(&fixture, disk);
 }
 
-/* Once 16 MiB are free, of which only root may have any on ext4. */
-static void index_is_written_later(struct fixture *fixture, const char *disk)
+/* Check that the index is written once 16 MiB are free. On ext4, only root may use that space. */
+static void check_index_is_written_later(struct fixture *fixture, const char *disk)
 {
     struct record_identity identity = {.known = true, .mount_id = 1};
-    /* So many pages that its record alone fills some MiB. */
+    /* Use so many pages that the file's record alone takes several MiB. */
     struct file_facts facts = facts_of(1, (RECORD_PAGES_MAX - 1) * (uint64_t)MIB);
     struct cache_file *file;
     char other[PATH_MAX];
@@ -3611,30 +3623,30 @@ static void index_is_written_later(struct fixture *fixture, const char *disk)
     assert_int_equal(store_page_state(file, 3), PAGE_UNVERIFIED);
     assert_ok(store_check_identity(file, &identity, TEST_ERR)); /* the newest record */
     store_put(file);
-    end_on_small_disk(fixture, disk);
+    teardown_small_disk(fixture, disk);
 }
 
-static void an_index_that_found_no_room_is_written_later(void **state)
+static void an_index_write_is_retried_after_a_full_disk(void **state)
 {
     struct fixture fixture;
     char disk[PATH_MAX];
 
     (void)state;
-    begin_on_small_disk(&fixture, disk);
-    index_is_written_later(&fixture, disk);
+    setup_small_disk(&fixture, disk);
+    check_index_is_written_later(&fixture, disk);
 }
 
-static void an_index_may_have_the_room_that_is_kept_for_root(void **state)
+static void the_index_may_use_space_reserved_for_root(void **state)
 {
     struct fixture fixture;
     char disk[PATH_MAX];
 
     (void)state;
-    begin_on_ext4(&fixture, disk);
-    index_is_written_later(&fixture, disk);
+    setup_ext4(&fixture, disk);
+    check_index_is_written_later(&fixture, disk);
 }
 
-static void wrong_directories_are_said_in_one_line(void **state)
+static void invalid_directories_give_a_one_line_error(void **state)
 {
     struct fixture fixture;
     struct tiers tiers, second;
@@ -3664,93 +3676,93 @@ static void wrong_directories_are_said_in_one_line(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_compact_file_wakes_as_it_was),
-        cmocka_unit_test(a_file_that_was_written_by_blocks_goes_compact_once_it_is_saved),
+        cmocka_unit_test(a_compact_entry_expands_unchanged),
+        cmocka_unit_test(a_file_written_by_blocks_is_compacted_once_persisted),
         cmocka_unit_test(compact_files_are_evicted_in_their_order),
-        cmocka_unit_test(a_later_block_that_was_written_apart_waits_for_its_room),
+        cmocka_unit_test(committing_a_later_staged_block_waits_for_space),
         cmocka_unit_test(pages_are_absent_until_they_are_written),
-        cmocka_unit_test(who_waits_for_a_page_is_told_once_and_of_errors),
+        cmocka_unit_test(page_waiters_are_notified_once_of_success_or_error),
         cmocka_unit_test(another_version_of_a_file_never_mixes_with_the_old_one),
         cmocka_unit_test(the_quota_is_never_exceeded),
-        cmocka_unit_test(eviction_makes_room_for_what_was_refused),
-        cmocka_unit_test(nothing_is_evicted_for_what_cannot_fit),
+        cmocka_unit_test(a_failed_reservation_triggers_eviction),
+        cmocka_unit_test(an_oversized_reservation_evicts_nothing),
         cmocka_unit_test(pinned_and_used_files_stay),
-        cmocka_unit_test(what_is_opened_and_not_there_is_no_hit),
+        cmocka_unit_test(opening_an_uncached_file_counts_as_a_miss),
         cmocka_unit_test(reads_are_counted_for_the_longest_path),
-        cmocka_unit_test(half_a_dataset_in_the_cache_gives_half_of_the_hits),
-        cmocka_unit_test(hits_are_expected_for_each_dataset),
-        cmocka_unit_test(no_policy_evicts_what_is_pinned_unpersisted_or_used),
+        cmocka_unit_test(caching_half_a_dataset_gives_a_hit_rate_of_half),
+        cmocka_unit_test(expected_hits_are_reported_per_dataset),
+        cmocka_unit_test(no_policy_evicts_pinned_unpersisted_or_used_files),
         cmocka_unit_test(a_file_has_the_innermost_policy_and_the_innermost_percent),
-        cmocka_unit_test(little_of_a_small_cache_is_kept_free),
+        cmocka_unit_test(a_small_cache_keeps_little_headroom),
         cmocka_unit_test(a_path_gets_its_part_of_the_cache),
-        cmocka_unit_test(handles_that_are_given_back_do_not_change_the_order),
+        cmocka_unit_test(recalling_handles_preserves_the_eviction_order),
         cmocka_unit_test(nothing_is_evicted_for_a_reservation_that_has_its_space),
-        cmocka_unit_test(a_leased_file_is_unlinked_but_its_bytes_stay_and_count),
-        cmocka_unit_test(a_leased_file_goes_when_all_its_blocks_shall),
+        cmocka_unit_test(an_evicted_file_with_a_handle_stays_readable_and_counted),
+        cmocka_unit_test(a_file_with_a_handle_is_removed_only_as_a_whole),
         cmocka_unit_test(cold_parts_of_a_large_file_are_punched),
         cmocka_unit_test(many_threads_never_see_wrong_bytes_or_more_than_the_quota),
         cmocka_unit_test(the_cache_is_warm_after_a_restart),
-        cmocka_unit_test(a_lower_quota_drops_only_what_the_ufs_has),
-        cmocka_unit_test(a_quota_is_changed_while_the_store_runs),
-        cmocka_unit_test(what_is_only_here_is_never_evicted),
+        cmocka_unit_test(a_lower_quota_evicts_only_persisted_files),
+        cmocka_unit_test(the_quota_can_change_at_runtime),
+        cmocka_unit_test(unpersisted_files_are_never_evicted),
         cmocka_unit_test(a_flipped_byte_is_found_and_the_page_dropped),
         cmocka_unit_test(a_change_is_noticed_before_all_pages_are_checked),
-        cmocka_unit_test(flipped_bits_are_found_in_all_that_is_cached),
-        cmocka_unit_test(what_was_checked_before_a_damage_is_checked_again),
+        cmocka_unit_test(the_scrub_finds_flipped_bits_in_every_file),
+        cmocka_unit_test(the_scrub_rechecks_verified_pages),
         cmocka_unit_test(a_directory_in_the_place_of_a_cache_file_is_removed),
         cmocka_unit_test(an_index_that_lags_costs_pages_never_correctness),
-        cmocka_unit_test(an_index_in_ruins_is_repaired),
-        cmocka_unit_test(what_is_only_here_outlives_the_index),
+        cmocka_unit_test(a_corrupt_index_is_repaired),
+        cmocka_unit_test(unpersisted_files_survive_the_loss_of_the_index),
         cmocka_unit_test(another_namespace_gets_nothing_and_deletes_nothing),
-        cmocka_unit_test(what_a_restored_master_forgot_is_set_aside),
-        cmocka_unit_test(what_is_only_here_is_set_aside_when_it_is_dropped),
-        cmocka_unit_test(what_a_store_has_is_no_only_copy_any_more),
-        cmocka_unit_test(an_index_with_a_bad_block_costs_only_what_that_lists),
+        cmocka_unit_test(files_unknown_to_a_restored_master_are_set_aside),
+        cmocka_unit_test(dropped_unpersisted_files_are_set_aside),
+        cmocka_unit_test(persisting_clears_the_only_copy_mark),
+        cmocka_unit_test(a_bad_index_block_loses_only_its_own_records),
         cmocka_unit_test(a_staging_file_becomes_the_cache_file),
-        cmocka_unit_test(what_a_program_has_open_to_write_is_never_punched),
-        cmocka_unit_test(what_a_program_writes_later_is_never_written_over),
-        cmocka_unit_test(a_file_is_committed_while_a_program_goes_on_writing),
-        cmocka_unit_test(holes_take_no_room),
-        cmocka_unit_test(what_is_appended_takes_no_copy_of_the_rest),
-        cmocka_unit_test(files_keep_their_pages_when_others_get_another_size),
+        cmocka_unit_test(a_file_open_for_writing_is_never_punched),
+        cmocka_unit_test(writes_after_a_commit_are_never_overwritten),
+        cmocka_unit_test(a_file_can_be_committed_while_being_written),
+        cmocka_unit_test(holes_take_no_space),
+        cmocka_unit_test(an_append_does_not_copy_existing_data),
+        cmocka_unit_test(existing_files_keep_their_page_size),
         cmocka_unit_test(an_appender_that_fails_leaves_the_file_as_it_was),
         cmocka_unit_test(versions_of_a_file_never_share_a_name),
-        cmocka_unit_test(a_staging_file_of_the_wrong_length_is_thrown_away),
-        cmocka_unit_test(what_was_being_written_is_there_for_the_next_worker),
-        cmocka_unit_test(only_the_newest_that_was_left_of_a_file_counts),
-        cmocka_unit_test(more_can_be_left_than_there_are_descriptors),
-        cmocka_unit_test(withheld_blocks_are_nobodys_affair_until_they_are_told),
+        cmocka_unit_test(a_staging_file_of_the_wrong_length_is_discarded),
+        cmocka_unit_test(an_orphaned_staging_file_survives_restarts),
+        cmocka_unit_test(only_the_newest_orphan_of_a_file_is_kept),
+        cmocka_unit_test(orphans_can_outnumber_the_descriptor_limit),
+        cmocka_unit_test(withheld_blocks_are_hidden_until_reported),
         cmocka_unit_test(blocks_are_written_in_any_order),
-        cmocka_unit_test(a_block_that_is_given_up_leaves_nothing),
-        cmocka_unit_test(small_and_odd_block_sizes_have_pages_of_their_own),
-        cmocka_unit_test(the_presence_map_shows_pages_as_they_come),
-        cmocka_unit_test(a_slow_disk_holds_up_no_other_directory),
+        cmocka_unit_test(an_aborted_block_leaves_nothing),
+        cmocka_unit_test(the_page_size_divides_small_and_odd_block_sizes),
+        cmocka_unit_test(the_presence_map_shows_pages_as_they_arrive),
+        cmocka_unit_test(a_slow_disk_does_not_block_other_directories),
         cmocka_unit_test(files_move_between_tiers),
-        cmocka_unit_test(what_is_written_during_a_move_is_kept_and_counted),
+        cmocka_unit_test(a_write_during_a_move_is_kept_and_counted),
         cmocka_unit_test(a_file_that_outgrows_its_tier_moves_down),
-        cmocka_unit_test(a_file_is_begun_in_a_tier_that_can_hold_it),
+        cmocka_unit_test(a_file_is_created_in_a_tier_that_can_hold_it),
         cmocka_unit_test(a_staging_file_that_outgrows_its_tier_moves_down),
         cmocka_unit_test(a_moved_file_leaves_its_successor_alone),
         cmocka_unit_test(a_directory_that_vanishes_is_lost_and_the_others_serve),
-        cmocka_unit_test(blocks_that_are_in_one_directory_alone_are_kept),
-        cmocka_unit_test(what_may_not_be_evicted_moves_down_for_who_waits),
-        cmocka_unit_test(what_may_not_be_evicted_makes_room_beside_itself),
-        cmocka_unit_test(what_is_read_again_moves_up_and_what_is_cold_down),
-        cmocka_unit_test(what_is_only_here_does_not_move_up),
-        cmocka_unit_test(what_is_only_here_is_kept_until_its_copy_is_safe),
-        cmocka_unit_test(what_is_appended_during_a_move_is_counted_once),
-        cmocka_unit_test(what_is_only_here_leaves_a_disk_that_turned_read_only),
-        cmocka_unit_test(what_leaves_a_failed_disk_goes_to_another_one),
-        cmocka_unit_test(what_cannot_be_read_any_more_is_given_up),
-        cmocka_unit_test(a_directory_that_is_not_there_at_the_start_is_done_without),
-        cmocka_unit_test(a_full_disk_is_no_room_not_an_error),
+        cmocka_unit_test(blocks_split_across_directories_are_kept),
+        cmocka_unit_test(unevictable_files_move_down_for_a_waiting_writer),
+        cmocka_unit_test(unevictable_files_move_within_a_tier_to_free_space),
+        cmocka_unit_test(reread_files_move_up_and_cold_files_down),
+        cmocka_unit_test(unpersisted_files_do_not_move_up),
+        cmocka_unit_test(a_move_keeps_an_unpersisted_source_until_the_copy_is_durable),
+        cmocka_unit_test(an_append_during_a_move_is_counted_once),
+        cmocka_unit_test(unpersisted_files_move_off_a_read_only_disk),
+        cmocka_unit_test(files_on_a_failed_disk_move_to_a_disk_not_to_memory),
+        cmocka_unit_test(an_unreadable_file_is_dropped),
+        cmocka_unit_test(a_directory_missing_at_startup_is_skipped),
+        cmocka_unit_test(a_full_disk_is_out_of_space_not_lost),
         cmocka_unit_test(a_worker_joins_with_a_full_disk),
-        cmocka_unit_test(pages_come_in_pieces_where_the_cache_lies_in_memory),
-        cmocka_unit_test(a_disk_that_is_full_before_its_quota_goes_on_caching),
-        cmocka_unit_test(a_full_disk_is_noticed_for_who_writes_by_himself),
-        cmocka_unit_test(an_index_that_found_no_room_is_written_later),
-        cmocka_unit_test(an_index_may_have_the_room_that_is_kept_for_root),
-        cmocka_unit_test(wrong_directories_are_said_in_one_line),
+        cmocka_unit_test(pages_are_streamed_into_a_memory_backed_cache),
+        cmocka_unit_test(a_disk_that_fills_before_its_quota_keeps_caching),
+        cmocka_unit_test(staging_reservations_detect_a_full_disk),
+        cmocka_unit_test(an_index_write_is_retried_after_a_full_disk),
+        cmocka_unit_test(the_index_may_use_space_reserved_for_root),
+        cmocka_unit_test(invalid_directories_give_a_one_line_error),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

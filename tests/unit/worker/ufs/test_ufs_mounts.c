@@ -4,20 +4,20 @@
 
 #include "worker/ufs/ufs_mounts.h"
 
-static bool away; /* the master */
+static bool master_unavailable;
 
-static enum alx_code look_up(void *context, int64_t mount_id, struct mount_info *out,
-                             struct alx_error *err)
+static enum alx_code look_up_mount(void *context, int64_t mount_id, struct mount_info *out,
+                                   struct alx_error *err)
 {
     (void)mount_id;
-    if (away) {
+    if (master_unavailable) {
         return alx_fail(err, ALX_UNAVAILABLE, "no master");
     }
     *out = (struct mount_info){.uri = strdup(context)};
     return ALX_OK;
 }
 
-static void a_mount_is_known_before_its_ufs_answers(void **state)
+static void a_mount_is_known_before_its_ufs_is_reachable(void **state)
 {
     struct place place;
     struct mounts *mounts;
@@ -29,10 +29,11 @@ static void a_mount_is_known_before_its_ufs_answers(void **state)
     (void)state;
     place_make(&place);
     (void)snprintf(root, sizeof(root), "%s/ufs", place.root);
-    assert_ok(mounts_new(look_up, root, &(struct mounts_limits){1, UINT32_MAX}, &mounts, TEST_ERR));
+    assert_ok(
+        mounts_new(look_up_mount, root, &(struct mounts_limits){1, UINT32_MAX}, &mounts, TEST_ERR));
     assert_ok(mount_get(mounts, 1, &mount, TEST_ERR));
     assert_ptr_equal(mount_find(mounts, 1), mount);
-    /* The master is asked once more, for the mount may be another by now. */
+    /* The next lookup queries the master again, because the mount may have changed. */
     assert_int_equal(mount_open_ufs(mount, &ufs, &err), ALX_UNAVAILABLE);
     assert_null(mount_find(mounts, 1));
     assert_ok(mount_get(mounts, 1, &again, TEST_ERR));
@@ -52,16 +53,16 @@ static void the_master_may_change_a_mount(void **state)
     char root[16] = "/tmp";
 
     (void)state;
-    assert_ok(mounts_new(look_up, root, &(struct mounts_limits){1, 0}, &mounts, TEST_ERR));
+    assert_ok(mounts_new(look_up_mount, root, &(struct mounts_limits){1, 0}, &mounts, TEST_ERR));
     assert_ok(mount_get(mounts, 1, &old, TEST_ERR));
     assert_null(mount_find(mounts, 1));
     assert_ok(mount_get(mounts, 1, &mount, TEST_ERR));
     assert_ptr_equal(mount, old);
-    away = true;
+    master_unavailable = true;
     (void)snprintf(root, sizeof(root), "/var/tmp");
     assert_ok(mount_get(mounts, 1, &mount, TEST_ERR));
     assert_ptr_equal(mount, old);
-    away = false;
+    master_unavailable = false;
     assert_ok(mount_get(mounts, 1, &mount, TEST_ERR));
     assert_ptr_not_equal(mount, old);
     mounts_close(mounts);
@@ -71,7 +72,7 @@ static void the_master_may_change_a_mount(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_mount_is_known_before_its_ufs_answers),
+        cmocka_unit_test(a_mount_is_known_before_its_ufs_is_reachable),
         cmocka_unit_test(the_master_may_change_a_mount),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
