@@ -9,7 +9,7 @@
 
 #include "common/base/arena.h"
 
-static void pieces_are_aligned_and_do_not_overlap(void **state)
+static void allocations_are_aligned_and_do_not_overlap(void **state)
 {
     struct arena *arena = arena_new(1u << 20);
     uint8_t *pieces[500];
@@ -32,7 +32,7 @@ static void pieces_are_aligned_and_do_not_overlap(void **state)
     arena_free(arena);
 }
 
-static void the_limit_is_reached_but_not_passed(void **state)
+static void limit_can_be_reached_but_not_exceeded(void **state)
 {
     struct arena *arena = arena_new(1000);
 
@@ -45,7 +45,7 @@ static void the_limit_is_reached_but_not_passed(void **state)
     arena_free(arena);
 }
 
-static void a_request_beyond_memory_is_refused(void **state)
+static void huge_allocations_are_refused(void **state)
 {
     struct arena *arena = arena_new(1000);
 
@@ -73,7 +73,7 @@ static void memory_is_usable_again_after_a_reset(void **state)
     arena_free(arena);
 }
 
-static void texts_are_copied_and_formatted(void **state)
+static void strings_are_copied_and_formatted(void **state)
 {
     struct arena *arena = arena_new(1u << 16);
 
@@ -85,7 +85,7 @@ static void texts_are_copied_and_formatted(void **state)
     arena_free(arena);
 }
 
-static void protobuf_allocates_from_it(void **state)
+static void protobuf_allocator_uses_the_arena(void **state)
 {
     struct arena *arena = arena_new(100);
     ProtobufCAllocator *allocator = arena_protobuf(arena);
@@ -102,12 +102,12 @@ static void protobuf_allocates_from_it(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(pieces_are_aligned_and_do_not_overlap),
-        cmocka_unit_test(the_limit_is_reached_but_not_passed),
-        cmocka_unit_test(a_request_beyond_memory_is_refused),
+        cmocka_unit_test(allocations_are_aligned_and_do_not_overlap),
+        cmocka_unit_test(limit_can_be_reached_but_not_exceeded),
+        cmocka_unit_test(huge_allocations_are_refused),
         cmocka_unit_test(memory_is_usable_again_after_a_reset),
-        cmocka_unit_test(texts_are_copied_and_formatted),
-        cmocka_unit_test(protobuf_allocates_from_it),
+        cmocka_unit_test(strings_are_copied_and_formatted),
+        cmocka_unit_test(protobuf_allocator_uses_the_arena),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

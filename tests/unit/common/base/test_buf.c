@@ -8,7 +8,7 @@
 
 #include "common/base/buf.h"
 
-static void what_is_appended_stands_in_order(void **state)
+static void appends_keep_their_order(void **state)
 {
     struct buf buf = {0};
 
@@ -23,7 +23,7 @@ static void what_is_appended_stands_in_order(void **state)
     assert_null(buf.data);
 }
 
-static void it_grows_over_every_boundary(void **state)
+static void growth_preserves_the_contents(void **state)
 {
     struct buf buf = {0};
 
@@ -82,8 +82,8 @@ static void an_impossible_size_is_refused_and_changes_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_appended_stands_in_order),
-        cmocka_unit_test(it_grows_over_every_boundary),
+        cmocka_unit_test(appends_keep_their_order),
+        cmocka_unit_test(growth_preserves_the_contents),
         cmocka_unit_test(text_ends_with_a_nul_that_is_not_counted),
         cmocka_unit_test(consuming_drops_the_front),
         cmocka_unit_test(an_impossible_size_is_refused_and_changes_nothing),

@@ -19,11 +19,11 @@ static void the_real_clock_does_not_run_backwards(void **state)
         assert_true(now >= before);
         before = now;
     }
-    assert_true(clock_wall_ms(clock) > 1700000000000); /* after 2023: ms, not s */
+    assert_true(clock_wall_ms(clock) > 1700000000000); /* later than 2023, so the unit is ms */
     assert_true(clock_mono_ms(clock) >= before / 1000000u);
 }
 
-static void a_simulated_clock_moves_only_when_told(void **state)
+static void simulated_clock_moves_only_when_advanced(void **state)
 {
     struct sim_clock sim;
 
@@ -38,7 +38,7 @@ static void a_simulated_clock_moves_only_when_told(void **state)
     assert_int_equal(clock_mono_ms(&sim.clock), start + 86400000);
 }
 
-static void no_time_has_passed_since_a_later_moment(void **state)
+static void elapsed_time_is_clamped_to_zero(void **state)
 {
     (void)state;
     assert_int_equal(clock_elapsed(7, 5), 2);
@@ -50,8 +50,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_real_clock_does_not_run_backwards),
-        cmocka_unit_test(a_simulated_clock_moves_only_when_told),
-        cmocka_unit_test(no_time_has_passed_since_a_later_moment),
+        cmocka_unit_test(simulated_clock_moves_only_when_advanced),
+        cmocka_unit_test(elapsed_time_is_clamped_to_zero),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,40 +13,40 @@
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
-static bool told;
+static bool signalled;
 
 static uint64_t now_ns(void)
 {
     return clock_mono_ns(clock_real());
 }
 
-static void *tell(void *context)
+static void *send_signal(void *context)
 {
     (void)pthread_mutex_lock(&lock);
-    told = true;
+    signalled = true;
     (void)pthread_cond_signal(&changed);
     (void)pthread_mutex_unlock(&lock);
     return context;
 }
 
-/* True: the wait was ended by being told, and not by the time. */
-static bool wait_told(uint64_t ms)
+/* Wait up to @ms for another thread's signal. Return false on timeout. */
+static bool wait_for_signal(uint64_t ms)
 {
-    pthread_t teller;
+    pthread_t signaller;
     bool in_time = true;
 
-    told = false;
+    signalled = false;
     (void)pthread_mutex_lock(&lock);
-    assert_int_equal(pthread_create(&teller, NULL, tell, NULL), 0);
-    while (!told && in_time) {
+    assert_int_equal(pthread_create(&signaller, NULL, send_signal, NULL), 0);
+    while (!signalled && in_time) {
         in_time = cond_wait_ms(&changed, &lock, ms);
     }
     (void)pthread_mutex_unlock(&lock);
-    assert_int_equal(pthread_join(teller, NULL), 0);
+    assert_int_equal(pthread_join(signaller, NULL), 0);
     return in_time;
 }
 
-static void a_wait_for_nothing_ends_with_its_time(void **state)
+static void wait_times_out_without_a_signal(void **state)
 {
     static const uint64_t times_ms[] = {0, 1, 20};
 
@@ -56,7 +56,7 @@ static void a_wait_for_nothing_ends_with_its_time(void **state)
         uint64_t end_ns = now_ns() + times_ms[i] * 1000000u;
 
         while (cond_wait_ms(&changed, &lock, times_ms[i])) {
-            end_ns = now_ns() + times_ms[i] * 1000000u; /* woken for no reason */
+            end_ns = now_ns() + times_ms[i] * 1000000u; /* spurious wakeup */
         }
         assert_true(now_ns() >= end_ns);
         assert_true(now_ns() < end_ns + LONG_MS * 1000000ull);
@@ -64,7 +64,7 @@ static void a_wait_for_nothing_ends_with_its_time(void **state)
     (void)pthread_mutex_unlock(&lock);
 }
 
-static void waits_with_one_end_share_it(void **state)
+static void waits_share_one_deadline(void **state)
 {
     uint64_t before_ns = now_ns(), end_ns = cond_deadline_ns(20);
 
@@ -74,31 +74,31 @@ static void waits_with_one_end_share_it(void **state)
     while (cond_wait_until(&changed, &lock, end_ns)) {
     }
     assert_true(now_ns() >= end_ns);
-    assert_false(cond_wait_until(&changed, &lock, end_ns)); /* it is over for each of them */
+    assert_false(cond_wait_until(&changed, &lock, end_ns)); /* the deadline has already passed */
     (void)pthread_mutex_unlock(&lock);
 }
 
-static void who_is_told_waits_no_longer(void **state)
+static void signal_ends_the_wait(void **state)
 {
     (void)state;
-    assert_true(wait_told(LONG_MS));
+    assert_true(wait_for_signal(LONG_MS));
 }
 
-static void no_time_is_too_long(void **state)
+static void huge_timeouts_do_not_overflow(void **state)
 {
     (void)state;
-    assert_true(wait_told(UINT64_MAX));
-    assert_true(wait_told(UINT64_MAX / 1000000u));
-    assert_true(wait_told(INT64_MAX));
+    assert_true(wait_for_signal(UINT64_MAX));
+    assert_true(wait_for_signal(UINT64_MAX / 1000000u));
+    assert_true(wait_for_signal(INT64_MAX));
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_wait_for_nothing_ends_with_its_time),
-        cmocka_unit_test(waits_with_one_end_share_it),
-        cmocka_unit_test(who_is_told_waits_no_longer),
-        cmocka_unit_test(no_time_is_too_long),
+        cmocka_unit_test(wait_times_out_without_a_signal),
+        cmocka_unit_test(waits_share_one_deadline),
+        cmocka_unit_test(signal_ends_the_wait),
+        cmocka_unit_test(huge_timeouts_do_not_overflow),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

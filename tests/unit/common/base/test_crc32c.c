@@ -11,7 +11,7 @@
 #include "common/base/map.h"
 
 /* RFC 3720, appendix B.4. */
-static void the_vectors_of_rfc_3720_hold(void **state)
+static void rfc_3720_vectors_match(void **state)
 {
     static const uint8_t scsi_read[48] = {0x01, 0xc0, 0, 0,    0,    0, 0, 0,    0,    0, 0,    0,
                                           0,    0,    0, 0,    0x14, 0, 0, 0,    0,    0, 0x04, 0,
@@ -62,7 +62,7 @@ static void hardware_and_table_agree_at_every_length_and_alignment(void **state)
     free(data);
 }
 
-static void pieces_give_the_same_as_the_whole(void **state)
+static void incremental_crc_equals_one_shot_crc(void **state)
 {
     uint8_t *data = malloc(30000);
     uint32_t whole;
@@ -73,8 +73,8 @@ static void pieces_give_the_same_as_the_whole(void **state)
         data[i] = (uint8_t)hash_u64(i);
     }
     whole = crc32c(0, data, 30000);
-    for (size_t cut = 0; cut <= 30000; cut += 997) {
-        assert_int_equal(crc32c(crc32c(0, data, cut), data + cut, 30000 - cut), whole);
+    for (size_t split = 0; split <= 30000; split += 997) {
+        assert_int_equal(crc32c(crc32c(0, data, split), data + split, 30000 - split), whole);
     }
     free(data);
 }
@@ -82,9 +82,9 @@ static void pieces_give_the_same_as_the_whole(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_vectors_of_rfc_3720_hold),
+        cmocka_unit_test(rfc_3720_vectors_match),
         cmocka_unit_test(hardware_and_table_agree_at_every_length_and_alignment),
-        cmocka_unit_test(pieces_give_the_same_as_the_whole),
+        cmocka_unit_test(incremental_crc_equals_one_shot_crc),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -18,9 +18,10 @@
 #include "common/base/daemon.h"
 #include "common/base/log.h"
 
-/* In a child, so that the signals of the test program stay as they are. The signals are sent while
- * blocked: they wait until daemon_wait() asks, so nothing here depends on timing. */
-static int waited_for(int first, int second)
+/* Send the signals and return the result of daemon_wait(). Runs in a child to leave the signal
+ * state of the test program unchanged. The signals are blocked and stay pending until
+ * daemon_wait(), so timing does not matter. */
+static int wait_after_signals(int first, int second)
 {
     int status;
     pid_t child = fork();
@@ -40,22 +41,22 @@ static int waited_for(int first, int second)
     return WEXITSTATUS(status);
 }
 
-static void waiting_ends_with_term_and_int(void **state)
+static void sigterm_and_sigint_end_the_wait(void **state)
 {
     (void)state;
-    assert_int_equal(waited_for(SIGTERM, 0), SIGTERM);
-    assert_int_equal(waited_for(SIGINT, 0), SIGINT);
+    assert_int_equal(wait_after_signals(SIGTERM, 0), SIGTERM);
+    assert_int_equal(wait_after_signals(SIGINT, 0), SIGINT);
 }
 
-static void hup_and_pipe_do_not_end_it(void **state)
+static void other_signals_do_not_end_the_wait(void **state)
 {
     (void)state;
-    assert_int_equal(waited_for(SIGHUP, SIGTERM), SIGTERM);
-    assert_int_equal(waited_for(SIGPIPE, SIGTERM), SIGTERM);
-    assert_int_equal(waited_for(SIGUSR1, SIGTERM), SIGTERM);
+    assert_int_equal(wait_after_signals(SIGHUP, SIGTERM), SIGTERM);
+    assert_int_equal(wait_after_signals(SIGPIPE, SIGTERM), SIGTERM);
+    assert_int_equal(wait_after_signals(SIGUSR1, SIGTERM), SIGTERM);
 }
 
-static void open_files_are_limited_by_the_hard_limit_only(void **state)
+static void open_file_limit_is_raised_to_the_hard_limit(void **state)
 {
     int status;
     pid_t child = fork();
@@ -95,7 +96,7 @@ static void expect_notice(int fd, const char *state_text)
     assert_string_equal(text, state_text);
 }
 
-static void systemd_is_told_on_a_path_and_on_an_abstract_name(void **state)
+static void systemd_is_notified_on_path_and_abstract_sockets(void **state)
 {
     char dir[] = "/tmp/alx-daemon-XXXXXX", path[64], name[64];
     int fd;
@@ -116,16 +117,16 @@ static void systemd_is_told_on_a_path_and_on_an_abstract_name(void **state)
     expect_notice(fd, "STOPPING=1");
     (void)close(fd);
     assert_int_equal(unsetenv("NOTIFY_SOCKET"), 0);
-    daemon_notify("READY=1"); /* nobody listens: nothing happens */
+    daemon_notify("READY=1"); /* a no-op without NOTIFY_SOCKET */
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(waiting_ends_with_term_and_int),
-        cmocka_unit_test(hup_and_pipe_do_not_end_it),
-        cmocka_unit_test(open_files_are_limited_by_the_hard_limit_only),
-        cmocka_unit_test(systemd_is_told_on_a_path_and_on_an_abstract_name),
+        cmocka_unit_test(sigterm_and_sigint_end_the_wait),
+        cmocka_unit_test(other_signals_do_not_end_the_wait),
+        cmocka_unit_test(open_file_limit_is_raised_to_the_hard_limit),
+        cmocka_unit_test(systemd_is_notified_on_path_and_abstract_sockets),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,7 +11,7 @@
 #include "common/base/departures.h"
 #include "common/base/ids.h"
 
-static void others_learn_what_has_left(void **state)
+static void departures_are_visible_in_other_mappings(void **state)
 {
     struct departures *owner, *other;
     struct alx_error err;
@@ -26,7 +26,7 @@ static void others_learn_what_has_left(void **state)
     assert_int_not_equal(departures_count(other, id_file(1)), first);
     assert_int_equal(departures_count(other, id_file(2)), second);
     assert_int_equal(mmap(NULL, 4096, PROT_WRITE, MAP_SHARED, departures_fd(owner), 0),
-                     MAP_FAILED); /* they can only read */
+                     MAP_FAILED); /* the descriptor is read-only */
     departures_free(owner);
     departures_free(other);
 }
@@ -45,7 +45,7 @@ static void other_descriptors_are_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(others_learn_what_has_left),
+        cmocka_unit_test(departures_are_visible_in_other_mappings),
         cmocka_unit_test(other_descriptors_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -11,8 +11,8 @@
 #define IDS 700u
 #define OPERATIONS 60000u
 
-/* A plain array is the model: the set must agree with it after every operation. */
-static void it_behaves_as_a_model_under_random_operations(void **state)
+/* The set must agree with a plain array after every operation. */
+static void set_matches_a_model_under_random_operations(void **state)
 {
     static uint64_t members[IDS][2];
     uint64_t *model[IDS] = {NULL}, *member;
@@ -20,7 +20,7 @@ static void it_behaves_as_a_model_under_random_operations(void **state)
     size_t count = 0, cursor = 0;
 
     (void)state;
-    for (uint64_t at = 0; at < IDS; at++) { /* ids that share their low bits, and small ones */
+    for (uint64_t at = 0; at < IDS; at++) { /* small ids, and ids with equal low bits */
         members[at][0] = members[at][1] = (at & 1) != 0 ? at << 24 : at;
     }
     for (uint64_t i = 0; i < OPERATIONS; i++) {
@@ -52,7 +52,7 @@ static void it_behaves_as_a_model_under_random_operations(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(it_behaves_as_a_model_under_random_operations),
+        cmocka_unit_test(set_matches_a_model_under_random_operations),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

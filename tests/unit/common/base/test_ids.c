@@ -7,8 +7,8 @@
 
 #include "common/base/ids.h"
 
-/* The example of the published identifiers: container 1001. */
-static void ids_are_those_of_the_wire(void **state)
+/* Container 1001 is the example in the published description of the ids. */
+static void ids_match_the_wire_format(void **state)
 {
     (void)state;
     assert_int_equal(id_file(1001), 16810770431ull);
@@ -31,7 +31,7 @@ static void the_largest_container_gives_positive_ids(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(ids_are_those_of_the_wire),
+        cmocka_unit_test(ids_match_the_wire_format),
         cmocka_unit_test(the_largest_container_gives_positive_ids),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

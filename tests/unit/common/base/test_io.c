@@ -27,8 +27,8 @@ static void on_signal(int number)
     (void)number;
 }
 
-/* Signals without SA_RESTART, as often as the system gives them. */
-static void begin_interrupting(bool on)
+/* Start or stop a fast timer whose signal has no SA_RESTART. */
+static void set_interrupting(bool on)
 {
     struct sigaction action = {.sa_handler = on_signal};
     struct itimerval every = {0};
@@ -43,37 +43,37 @@ static void *write_slowly(void *arg)
     int fd = *(int *)arg;
 
     for (size_t done = 0; done < BYTES; done += BYTES / 100) {
-        (void)usleep(200); /* the reader waits, and is interrupted */
+        (void)usleep(200); /* let the reader block and be interrupted */
         assert_true(io_write(fd, content + done, BYTES / 100, IO_NEXT));
     }
     (void)close(fd);
     return NULL;
 }
 
-static void signals_and_short_answers_cut_nothing(void **state)
+static void signals_and_short_reads_lose_no_data(void **state)
 {
     pthread_t writer;
     int ends[2];
 
     (void)state;
     assert_int_equal(pipe(ends), 0);
-    begin_interrupting(true);
+    set_interrupting(true);
     assert_int_equal(pthread_create(&writer, NULL, write_slowly, &ends[1]), 0);
     assert_int_equal(io_read(ends[0], got, sizeof(got), IO_NEXT), BYTES);
     assert_int_equal(pthread_join(writer, NULL), 0);
-    begin_interrupting(false);
+    set_interrupting(false);
     assert_memory_equal(got, content, BYTES);
     (void)close(ends[0]);
 }
 
-static void parts_lie_where_they_belong(void **state)
+static void reads_and_writes_honour_offsets(void **state)
 {
     int fd = memfd_create("test", MFD_CLOEXEC);
     struct alx_error err = {0};
 
     (void)state;
     assert_true(io_write(fd, content, 100, 50));
-    assert_int_equal(io_read(fd, got, 1000, 60), 90); /* to the end */
+    assert_int_equal(io_read(fd, got, 1000, 60), 90); /* short read at EOF */
     assert_memory_equal(got, content + 10, 90);
     assert_int_equal(io_read(fd, got, 1000, 150), 0);
     assert_int_equal(io_read_all(fd, got, 90, 60, "it", &err), ALX_OK);
@@ -85,7 +85,7 @@ static void parts_lie_where_they_belong(void **state)
     (void)close(fd);
 }
 
-static int file_in(const char *folder)
+static int open_temp_file(const char *folder)
 {
     char path[64];
     int fd;
@@ -97,16 +97,16 @@ static int file_in(const char *folder)
     return fd;
 }
 
-/* Within one file system, and from one to another, which some kernels leave to the caller. */
-static void ranges_are_copied_up_to_the_end(void **state)
+/* Copy within one file system and across two. Some kernels leave the latter to the caller. */
+static void range_copy_stops_at_eof(void **state)
 {
     const char *folders[] = {"/tmp", "/dev/shm"};
-    int from = file_in("/tmp");
+    int from = open_temp_file("/tmp");
 
     (void)state;
     assert_true(io_write(from, content, BYTES, 0));
     for (size_t i = 0; i < 2; i++) {
-        int to = file_in(folders[i]);
+        int to = open_temp_file(folders[i]);
 
         assert_int_equal(io_copy(from, 1000, to, 7, BYTES - 2000), BYTES - 2000);
         assert_int_equal(io_read(to, got, sizeof(got), 7), BYTES - 2000);
@@ -120,7 +120,7 @@ static void ranges_are_copied_up_to_the_end(void **state)
     (void)close(from);
 }
 
-static void missing_directories_are_made(void **state)
+static void missing_directories_are_created(void **state)
 {
     char root[] = "/tmp/alx_io_test.XXXXXX", path[64];
     struct alx_error err = {0};
@@ -143,7 +143,7 @@ static void missing_directories_are_made(void **state)
     assert_int_equal(rmdir(root), 0);
 }
 
-static void holes_stay_holes_in_a_copy(void **state)
+static void copy_preserves_holes(void **state)
 {
     const off_t length = 64 << 20, at = 30 << 20;
     FILE *from = tmpfile(), *to = tmpfile();
@@ -171,11 +171,11 @@ static void holes_stay_holes_in_a_copy(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(signals_and_short_answers_cut_nothing),
-        cmocka_unit_test(parts_lie_where_they_belong),
-        cmocka_unit_test(ranges_are_copied_up_to_the_end),
-        cmocka_unit_test(holes_stay_holes_in_a_copy),
-        cmocka_unit_test(missing_directories_are_made),
+        cmocka_unit_test(signals_and_short_reads_lose_no_data),
+        cmocka_unit_test(reads_and_writes_honour_offsets),
+        cmocka_unit_test(range_copy_stops_at_eof),
+        cmocka_unit_test(copy_preserves_holes),
+        cmocka_unit_test(missing_directories_are_created),
     };
 
     for (size_t i = 0; i < BYTES; i++) {

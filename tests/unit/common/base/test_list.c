@@ -34,7 +34,7 @@ static void fill(struct list_node *head, struct item *items, int count)
     }
 }
 
-static void nodes_keep_the_order_of_pushing(void **state)
+static void nodes_keep_insertion_order(void **state)
 {
     struct list_node head;
     struct item items[4];
@@ -46,7 +46,7 @@ static void nodes_keep_the_order_of_pushing(void **state)
     expect(&head, (const int[]){9, 0, 1, 2}, 4);
 }
 
-static void a_node_is_removed_once_or_twice(void **state)
+static void removal_is_idempotent(void **state)
 {
     struct list_node head;
     struct item items[3];
@@ -72,7 +72,7 @@ static void popping_empties_the_list_from_the_front(void **state)
     assert_true(list_empty(&head));
 }
 
-static void splicing_moves_all_and_leaves_nothing(void **state)
+static void splice_moves_all_nodes(void **state)
 {
     struct list_node to, from, empty;
     struct item a[2], b[2];
@@ -89,7 +89,7 @@ static void splicing_moves_all_and_leaves_nothing(void **state)
     expect(&empty, (const int[]){0, 1, 0, 1}, 4);
 }
 
-static void a_walk_may_remove_its_node(void **state)
+static void safe_iteration_may_remove_the_current_node(void **state)
 {
     struct list_node head;
     struct item items[5];
@@ -107,11 +107,11 @@ static void a_walk_may_remove_its_node(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(nodes_keep_the_order_of_pushing),
-        cmocka_unit_test(a_node_is_removed_once_or_twice),
+        cmocka_unit_test(nodes_keep_insertion_order),
+        cmocka_unit_test(removal_is_idempotent),
         cmocka_unit_test(popping_empties_the_list_from_the_front),
-        cmocka_unit_test(splicing_moves_all_and_leaves_nothing),
-        cmocka_unit_test(a_walk_may_remove_its_node),
+        cmocka_unit_test(splice_moves_all_nodes),
+        cmocka_unit_test(safe_iteration_may_remove_the_current_node),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

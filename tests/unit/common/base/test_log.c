@@ -44,8 +44,8 @@ static int tear_down(void **state)
     return rmdir(dir);
 }
 
-/* The whole file, as text of the caller's. */
-static char *content(const char *name)
+/* Return the contents of the file as a string. The caller frees it. */
+static char *read_file(const char *name)
 {
     FILE *file = fopen(name, "re");
     char *text = calloc(1, 1u << 20);
@@ -60,7 +60,7 @@ static char *content(const char *name)
     return text;
 }
 
-static void lines_below_the_level_are_left_out(void **state)
+static void lines_below_the_level_are_dropped(void **state)
 {
     (void)state;
     LOG_INFO("event=shown number=%d", 5);
@@ -70,7 +70,7 @@ static void lines_below_the_level_are_left_out(void **state)
     log_set_level(LOG_LEVEL_OFF);
     LOG_ERROR("event=off");
     log_set_level(LOG_LEVEL_INFO);
-    char *text = content(path);
+    char *text = read_file(path);
 
     assert_non_null(strstr(text, "INFO"));
     assert_non_null(strstr(text, "test_log.c:"));
@@ -81,14 +81,14 @@ static void lines_below_the_level_are_left_out(void **state)
     free(text);
 }
 
-static void a_moved_log_is_opened_again(void **state)
+static void moved_log_is_reopened(void **state)
 {
     (void)state;
     LOG_INFO("event=before");
     assert_int_equal(rename(path, moved), 0);
     log_reopen();
     LOG_INFO("event=after");
-    char *old = content(moved), *new = content(path);
+    char *old = read_file(moved), *new = read_file(path);
 
     assert_non_null(strstr(old, "event=before"));
     assert_null(strstr(old, "event=after"));
@@ -97,7 +97,7 @@ static void a_moved_log_is_opened_again(void **state)
     free(new);
 }
 
-static void a_line_too_long_is_cut_and_still_a_line(void **state)
+static void long_line_is_truncated_and_keeps_its_newline(void **state)
 {
     char *big = malloc(10001);
 
@@ -107,7 +107,7 @@ static void a_line_too_long_is_cut_and_still_a_line(void **state)
     big[10000] = '\0';
     LOG_INFO("event=long %s", big);
     LOG_INFO("event=next");
-    char *text = content(path);
+    char *text = read_file(path);
     char *line = strstr(text, "event=long");
 
     assert_non_null(line);
@@ -125,7 +125,7 @@ static void *write_lines(void *arg)
     return NULL;
 }
 
-static void lines_of_threads_do_not_mix(void **state)
+static void lines_of_threads_do_not_interleave(void **state)
 {
     static char names[4][64];
     pthread_t threads[4];
@@ -139,7 +139,7 @@ static void lines_of_threads_do_not_mix(void **state)
     for (int i = 0; i < 4; i++) {
         assert_int_equal(pthread_join(threads[i], NULL), 0);
     }
-    char *text = content(path), *save = NULL;
+    char *text = read_file(path), *save = NULL;
 
     for (char *line = strtok_r(text, "\n", &save); line != NULL;
          line = strtok_r(NULL, "\n", &save)) {
@@ -165,7 +165,7 @@ static void a_file_that_cannot_be_opened_is_an_error(void **state)
     assert_non_null(strstr(err.message, "/nonexistent/x.log"));
 }
 
-static void level_names_are_read_in_any_case(void **state)
+static void level_names_are_case_insensitive(void **state)
 {
     enum log_level level = LOG_LEVEL_OFF;
 
@@ -178,7 +178,7 @@ static void level_names_are_read_in_any_case(void **state)
     assert_int_equal(level, LOG_LEVEL_DEBUG);
 }
 
-static void foreign_text_is_escaped_and_cut(void **state)
+static void untrusted_text_is_escaped_and_truncated(void **state)
 {
     char big[2000];
 
@@ -188,11 +188,11 @@ static void foreign_text_is_escaped_and_cut(void **state)
     assert_string_equal(log_text(NULL), "(none)");
     memset(big, '\n', sizeof(big) - 1);
     big[sizeof(big) - 1] = '\0';
-    const char *cut = log_text(big);
+    const char *truncated = log_text(big);
 
-    assert_in_range(strlen(cut), 400, 511);
-    assert_string_equal(cut + strlen(cut) - 3, "...");
-    /* Four in rotation: one line may hold several. */
+    assert_in_range(strlen(truncated), 400, 511);
+    assert_string_equal(truncated + strlen(truncated) - 3, "...");
+    /* log_text() rotates through four buffers, so one line may use several results. */
     const char *one = log_text("1"), *two = log_text("2"), *three = log_text("3");
 
     assert_string_equal(one, "1");
@@ -200,7 +200,7 @@ static void foreign_text_is_escaped_and_cut(void **state)
     assert_string_equal(three, "3");
 }
 
-static void repeats_are_let_through_once_an_interval(void **state)
+static void repeats_are_logged_once_per_interval(void **state)
 {
     _Atomic long long last = 0;
 
@@ -210,7 +210,7 @@ static void repeats_are_let_through_once_an_interval(void **state)
     assert_true(log_every(&last, 0));
 }
 
-static void lines_name_the_request_they_are_about(void **state)
+static void lines_carry_the_request_id(void **state)
 {
     char *text, digits[TRACE_DIGITS];
     uint64_t request = trace_new_request();
@@ -224,7 +224,7 @@ static void lines_name_the_request_they_are_about(void **state)
     assert_true(trace_get_request(digits, sizeof(digits)) == request);
     assert_true(trace_get_request(digits, sizeof(digits) - 1) == 0);
     assert_true(trace_get_request("0123456789abcdeF", TRACE_DIGITS) == 0);
-    text = content(path);
+    text = read_file(path);
     char line[64];
 
     (void)snprintf(line, sizeof(line), "event=within request=%.16s\n", digits);
@@ -233,7 +233,7 @@ static void lines_name_the_request_they_are_about(void **state)
     free(text);
 }
 
-static void a_flood_of_lines_is_cut_and_counted(void **state)
+static void rate_limit_suppresses_and_counts_lines(void **state)
 {
     struct log_rate rate = {0};
     char *text;
@@ -242,14 +242,14 @@ static void a_flood_of_lines_is_cut_and_counted(void **state)
     for (unsigned i = 0; i < LOG_RATE_LINES + 7; i++) {
         assert_true(log_some(&rate) == (i < LOG_RATE_LINES));
     }
-    rate.since_ms = 0; /* a minute has passed */
+    rate.since_ms = 0; /* simulate the start of the next minute */
     assert_true(log_some(&rate));
-    text = content(path);
+    text = read_file(path);
     assert_non_null(strstr(text, "event=lines_suppressed count=7 "));
     free(text);
 }
 
-static void a_log_that_has_grown_becomes_an_old_one(void **state)
+static void log_is_rotated_at_its_size_limit(void **state)
 {
     char oldest[80], line[1001];
 
@@ -263,7 +263,7 @@ static void a_log_that_has_grown_becomes_an_old_one(void **state)
         LOG_INFO("event=long line=%d text=%s", i, line);
     }
     log_file_limit(0, 0);
-    char *new = content(path), *old = content(moved);
+    char *new = read_file(path), *old = read_file(moved);
 
     assert_in_range(strlen(old), 10000, 11200);
     assert_in_range(strlen(new), 1000, 10000);
@@ -273,7 +273,7 @@ static void a_log_that_has_grown_becomes_an_old_one(void **state)
     free(old);
 }
 
-static void a_log_without_old_ones_begins_anew(void **state)
+static void log_without_backups_restarts_empty(void **state)
 {
     struct stat status;
 
@@ -289,7 +289,7 @@ static void a_log_without_old_ones_begins_anew(void **state)
     assert_int_not_equal(access(moved, F_OK), 0);
 }
 
-static void a_log_that_others_put_aside_is_left(void **state)
+static void external_rotation_is_detected(void **state)
 {
     uint64_t end_ms = clock_mono_ms(clock_real()) + 60000;
 
@@ -304,8 +304,8 @@ static void a_log_that_others_put_aside_is_left(void **state)
     assert_int_equal(access(path, F_OK), 0);
 }
 
-/* Another mount that writes to the same file is about to rename it. */
-static void a_log_that_another_one_puts_aside_is_left_to_it(void **state)
+/* Another mount that writes to the same file holds the lock and is about to rotate it. */
+static void rotation_is_skipped_while_another_writer_holds_the_lock(void **state)
 {
     int other = open(path, O_RDONLY | O_CLOEXEC);
 
@@ -328,20 +328,20 @@ static void a_log_that_another_one_puts_aside_is_left_to_it(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lines_below_the_level_are_left_out),
-        cmocka_unit_test(a_moved_log_is_opened_again),
-        cmocka_unit_test(a_line_too_long_is_cut_and_still_a_line),
-        cmocka_unit_test(lines_of_threads_do_not_mix),
+        cmocka_unit_test(lines_below_the_level_are_dropped),
+        cmocka_unit_test(moved_log_is_reopened),
+        cmocka_unit_test(long_line_is_truncated_and_keeps_its_newline),
+        cmocka_unit_test(lines_of_threads_do_not_interleave),
         cmocka_unit_test(a_file_that_cannot_be_opened_is_an_error),
-        cmocka_unit_test(level_names_are_read_in_any_case),
-        cmocka_unit_test(foreign_text_is_escaped_and_cut),
-        cmocka_unit_test(repeats_are_let_through_once_an_interval),
-        cmocka_unit_test(lines_name_the_request_they_are_about),
-        cmocka_unit_test(a_flood_of_lines_is_cut_and_counted),
-        cmocka_unit_test(a_log_that_has_grown_becomes_an_old_one),
-        cmocka_unit_test(a_log_without_old_ones_begins_anew),
-        cmocka_unit_test(a_log_that_others_put_aside_is_left),
-        cmocka_unit_test(a_log_that_another_one_puts_aside_is_left_to_it),
+        cmocka_unit_test(level_names_are_case_insensitive),
+        cmocka_unit_test(untrusted_text_is_escaped_and_truncated),
+        cmocka_unit_test(repeats_are_logged_once_per_interval),
+        cmocka_unit_test(lines_carry_the_request_id),
+        cmocka_unit_test(rate_limit_suppresses_and_counts_lines),
+        cmocka_unit_test(log_is_rotated_at_its_size_limit),
+        cmocka_unit_test(log_without_backups_restarts_empty),
+        cmocka_unit_test(external_rotation_is_detected),
+        cmocka_unit_test(rotation_is_skipped_while_another_writer_holds_the_lock),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

@@ -38,7 +38,7 @@ static void the_newest_lines_are_kept_whole(void **state)
         assert_true(out.length_bytes <= KEPT_BYTES);
         const char *text = buf_text(&out);
 
-        assert_memory_equal(text, "20", 2); /* a line begins with its year */
+        assert_memory_equal(text, "20", 2); /* each line starts with the year */
         assert_int_equal(text[out.length_bytes - 1], '\n');
         char last[64];
 

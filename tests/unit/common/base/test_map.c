@@ -19,8 +19,8 @@ static uint64_t next_random(uint64_t *seed)
     return hash_u64(*seed);
 }
 
-/* A plain array is the model: the map must agree with it after every operation. */
-static void numbers_behave_as_a_model_under_random_operations(void **state)
+/* The map must agree with a plain array after every operation. */
+static void integer_keys_match_a_model_under_random_operations(void **state)
 {
     static int values[8];
     void *model[KEYS] = {NULL};
@@ -32,7 +32,7 @@ static void numbers_behave_as_a_model_under_random_operations(void **state)
     for (size_t i = 0; i < OPERATIONS; i++) {
         uint64_t random = next_random(&seed);
         size_t at = random % KEYS;
-        /* Keys that share their low bits, and small ones: both occur as ids. */
+        /* Use small keys and keys with equal low bits: real ids are of both kinds. */
         uint64_t key = (at & 1) != 0 ? at << 24 : at;
 
         if ((random >> 32) % 3 != 0) {
@@ -56,7 +56,7 @@ static void numbers_behave_as_a_model_under_random_operations(void **state)
     map_deinit(&map);
 }
 
-static void texts_behave_as_a_model_under_random_operations(void **state)
+static void string_keys_match_a_model_under_random_operations(void **state)
 {
     static char keys[KEYS][24];
     void *model[KEYS] = {NULL};
@@ -84,7 +84,7 @@ static void texts_behave_as_a_model_under_random_operations(void **state)
     map_deinit(&map);
 }
 
-static void the_walk_visits_each_entry_once(void **state)
+static void iteration_visits_each_entry_once(void **state)
 {
     static int values[1000];
     struct map map = {0};
@@ -107,7 +107,7 @@ static void the_walk_visits_each_entry_once(void **state)
     map_deinit(&map);
 }
 
-static void an_empty_map_has_nothing(void **state)
+static void lookups_in_an_empty_map_return_null(void **state)
 {
     struct map map = {0};
 
@@ -119,7 +119,7 @@ static void an_empty_map_has_nothing(void **state)
     map_deinit(&map);
 }
 
-static void texts_of_one_prefix_and_the_empty_one_differ(void **state)
+static void prefixes_and_the_empty_string_are_distinct_keys(void **state)
 {
     struct map map = {0};
     int a, b, c;
@@ -152,11 +152,11 @@ static void hashes_are_the_same_on_every_machine(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(numbers_behave_as_a_model_under_random_operations),
-        cmocka_unit_test(texts_behave_as_a_model_under_random_operations),
-        cmocka_unit_test(the_walk_visits_each_entry_once),
-        cmocka_unit_test(an_empty_map_has_nothing),
-        cmocka_unit_test(texts_of_one_prefix_and_the_empty_one_differ),
+        cmocka_unit_test(integer_keys_match_a_model_under_random_operations),
+        cmocka_unit_test(string_keys_match_a_model_under_random_operations),
+        cmocka_unit_test(iteration_visits_each_entry_once),
+        cmocka_unit_test(lookups_in_an_empty_map_return_null),
+        cmocka_unit_test(prefixes_and_the_empty_string_are_distinct_keys),
         cmocka_unit_test(hashes_are_the_same_on_every_machine),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Who mistypes a name is told the one that he means, and not just any. */
+/* Suggestions for mistyped names: only a close match is suggested. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,7 +21,7 @@ static const char *nearest_of(const char *wanted)
     return nearest.found;
 }
 
-static void one_slip_is_forgiven(void **state)
+static void one_typo_is_tolerated(void **state)
 {
     (void)state;
     assert_string_equal(nearest_of("sl"), "ls");
@@ -32,14 +32,14 @@ static void one_slip_is_forgiven(void **state)
     assert_string_equal(nearest_of("getfacl"), "getfacl");
 }
 
-static void of_a_long_name_a_fifth_may_be_wrong(void **state)
+static void a_fifth_of_a_long_name_may_differ(void **state)
 {
     (void)state;
     assert_string_equal(nearest_of("distributdLaod"), "distributedLoad");
     assert_null(nearest_of("distribute"));
 }
 
-static void what_is_near_to_none_is_near_to_none(void **state)
+static void dissimilar_names_get_no_suggestion(void **state)
 {
     char long_name[1000];
 
@@ -54,9 +54,9 @@ static void what_is_near_to_none_is_near_to_none(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_slip_is_forgiven),
-        cmocka_unit_test(of_a_long_name_a_fifth_may_be_wrong),
-        cmocka_unit_test(what_is_near_to_none_is_near_to_none),
+        cmocka_unit_test(one_typo_is_tolerated),
+        cmocka_unit_test(a_fifth_of_a_long_name_may_differ),
+        cmocka_unit_test(dissimilar_names_get_no_suggestion),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -10,7 +10,7 @@
 
 #include "common/base/path.h"
 
-static void expect(const char *text, const char *normal)
+static void expect_normalized(const char *text, const char *normal)
 {
     char out[PATH_BUFFER_BYTES];
     struct alx_error err;
@@ -21,7 +21,7 @@ static void expect(const char *text, const char *normal)
     assert_string_equal(out, normal);
 }
 
-static void refuse(const char *text, int posix)
+static void expect_refused(const char *text, int posix)
 {
     char out[PATH_BUFFER_BYTES] = "untouched";
     struct alx_error err = {0};
@@ -34,46 +34,46 @@ static void refuse(const char *text, int posix)
 static void paths_and_uris_are_normalised(void **state)
 {
     (void)state;
-    expect("/", "/");
-    expect("///", "/");
-    expect("/a", "/a");
-    expect("/a//b/", "/a/b");
-    expect("/.hidden/...", "/.hidden/...");
-    expect("/a b/\xc3\xa4", "/a b/\xc3\xa4");
-    expect("alluxio://host:19998/a/b/", "/a/b");
-    expect("alluxio:///a", "/a");
-    expect("alluxio://h1:1,h2:2;h3:3/x", "/x");
-    expect("alluxio://host:19998", "/");
-    expect("alluxio:/a", "/a");
-    expect("alluxio:", "/");
+    expect_normalized("/", "/");
+    expect_normalized("///", "/");
+    expect_normalized("/a", "/a");
+    expect_normalized("/a//b/", "/a/b");
+    expect_normalized("/.hidden/...", "/.hidden/...");
+    expect_normalized("/a b/\xc3\xa4", "/a b/\xc3\xa4");
+    expect_normalized("alluxio://host:19998/a/b/", "/a/b");
+    expect_normalized("alluxio:///a", "/a");
+    expect_normalized("alluxio://h1:1,h2:2;h3:3/x", "/x");
+    expect_normalized("alluxio://host:19998", "/");
+    expect_normalized("alluxio:/a", "/a");
+    expect_normalized("alluxio:", "/");
 }
 
-static void what_is_no_path_is_refused(void **state)
+static void invalid_paths_are_refused(void **state)
 {
     (void)state;
-    refuse("", 0);
-    refuse("a/b", 0);
-    refuse("hdfs://host/a", 0);
-    refuse("s3://bucket/a", 0);
-    refuse("/a/./b", 0);
-    refuse("/..", 0);
-    refuse("/a/..", 0);
+    expect_refused("", 0);
+    expect_refused("a/b", 0);
+    expect_refused("hdfs://host/a", 0);
+    expect_refused("s3://bucket/a", 0);
+    expect_refused("/a/./b", 0);
+    expect_refused("/..", 0);
+    expect_refused("/a/..", 0);
 }
 
-static void a_name_of_255_bytes_is_the_longest(void **state)
+static void names_are_limited_to_255_bytes(void **state)
 {
     char path[300] = "/";
 
     (void)state;
     memset(path + 1, 'n', 255);
     path[256] = '\0';
-    expect(path, path);
+    expect_normalized(path, path);
     path[256] = 'n';
     path[257] = '\0';
-    refuse(path, ENAMETOOLONG);
+    expect_refused(path, ENAMETOOLONG);
 }
 
-static void a_path_of_4095_bytes_is_the_longest(void **state)
+static void paths_are_limited_to_4095_bytes(void **state)
 {
     char path[4200];
 
@@ -82,14 +82,14 @@ static void a_path_of_4095_bytes_is_the_longest(void **state)
         path[i] = i % 64 == 0 ? '/' : 'x';
     }
     path[4095] = '\0';
-    expect(path, path);
+    expect_normalized(path, path);
     path[4095] = 'x';
     path[4096] = '\0';
     assert_int_not_equal(path[4095], '/');
-    refuse(path, ENAMETOOLONG);
+    expect_refused(path, ENAMETOOLONG);
 }
 
-static void the_deepest_path_has_as_many_components_as_the_limit_allows(void **state)
+static void deepest_path_is_within_the_depth_limit(void **state)
 {
     char path[4096];
 
@@ -99,7 +99,7 @@ static void the_deepest_path_has_as_many_components_as_the_limit_allows(void **s
         path[i + 1] = 'd';
     }
     path[4094] = '\0';
-    expect(path, path);
+    expect_normalized(path, path);
     assert_int_equal(path_depth(path), 2047);
     assert_in_range(path_depth(path), 1, LIMIT_PATH_DEPTH);
 }
@@ -123,7 +123,7 @@ static void names_and_parents_are_found(void **state)
     assert_string_equal(out, "/x/y");
 }
 
-static void joining_stops_at_the_longest_path(void **state)
+static void join_respects_the_length_limit(void **state)
 {
     char out[PATH_BUFFER_BYTES], dir[PATH_BUFFER_BYTES];
 
@@ -150,7 +150,7 @@ static void a_prefix_ends_at_a_component(void **state)
     assert_false(path_has_prefix("/a", "/a/b"));
 }
 
-static void components_come_one_by_one(void **state)
+static void components_are_iterated_in_order(void **state)
 {
     const char *cursor = "/a/bc";
     const char *name;
@@ -169,7 +169,7 @@ static void components_come_one_by_one(void **state)
     assert_int_equal(path_depth("/a/b/c"), 3);
 }
 
-static void a_walk_meets_a_directory_before_what_lies_in_it(void **state)
+static void walk_order_puts_a_directory_before_its_children(void **state)
 {
     static const char *const walk[] = {"/",      "/a",   "/a/b", "/a/b/c",
                                        "/a/b-c", "/a/c", "/a-b", "/a-b/\x01",
@@ -190,15 +190,15 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(paths_and_uris_are_normalised),
-        cmocka_unit_test(what_is_no_path_is_refused),
-        cmocka_unit_test(a_name_of_255_bytes_is_the_longest),
-        cmocka_unit_test(a_path_of_4095_bytes_is_the_longest),
-        cmocka_unit_test(the_deepest_path_has_as_many_components_as_the_limit_allows),
+        cmocka_unit_test(invalid_paths_are_refused),
+        cmocka_unit_test(names_are_limited_to_255_bytes),
+        cmocka_unit_test(paths_are_limited_to_4095_bytes),
+        cmocka_unit_test(deepest_path_is_within_the_depth_limit),
         cmocka_unit_test(names_and_parents_are_found),
-        cmocka_unit_test(joining_stops_at_the_longest_path),
+        cmocka_unit_test(join_respects_the_length_limit),
         cmocka_unit_test(a_prefix_ends_at_a_component),
-        cmocka_unit_test(components_come_one_by_one),
-        cmocka_unit_test(a_walk_meets_a_directory_before_what_lies_in_it),
+        cmocka_unit_test(components_are_iterated_in_order),
+        cmocka_unit_test(walk_order_puts_a_directory_before_its_children),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

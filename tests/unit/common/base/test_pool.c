@@ -14,7 +14,7 @@
 struct job {
     struct pool_job job;
     _Atomic int *ran;
-    pthread_barrier_t *gate; /* NULL: none */
+    pthread_barrier_t *gate; /* optional */
 };
 
 static void run(struct pool_job *pool_job)
@@ -47,7 +47,7 @@ static void submit(struct pool *pool, _Atomic int *ran, pthread_barrier_t *gate)
     assert_int_equal(pool_submit(pool, &job->job, &err), ALX_OK);
 }
 
-static void every_job_runs_once_before_the_pool_is_gone(void **state)
+static void every_job_runs_once_before_the_pool_is_freed(void **state)
 {
     struct pool *pool;
     struct alx_error err;
@@ -83,7 +83,7 @@ static void a_closed_pool_has_run_its_jobs_and_refuses_more(void **state)
     assert_int_equal(ran, 100);
 }
 
-/* Three jobs that wait for each other: with fewer threads this would never end. */
+/* The three jobs wait for each other, so fewer threads would deadlock. */
 static void as_many_jobs_run_at_once_as_there_are_threads(void **state)
 {
     struct pool *pool;
@@ -102,7 +102,7 @@ static void as_many_jobs_run_at_once_as_there_are_threads(void **state)
     (void)pthread_barrier_destroy(&gate);
 }
 
-static void a_full_queue_refuses(void **state)
+static void full_queue_refuses_jobs(void **state)
 {
     struct pool *pool;
     struct alx_error err;
@@ -113,7 +113,7 @@ static void a_full_queue_refuses(void **state)
     (void)state;
     assert_int_equal(pthread_barrier_init(&gate, NULL, 2), 0);
     assert_int_equal(pool_new("p", 1, 5, &pool, &err), ALX_OK);
-    submit(pool, &ran, &gate); /* holds the only thread */
+    submit(pool, &ran, &gate); /* blocks the only thread */
     for (int i = 0; i < 10; i++) {
         struct job *job = job_new(&ran, NULL);
 
@@ -123,7 +123,7 @@ static void a_full_queue_refuses(void **state)
             free(job);
         }
     }
-    assert_in_range(refused, 5, 6); /* the first may have left the queue already or not */
+    assert_in_range(refused, 5, 6); /* the first job may or may not be dequeued yet */
     (void)pthread_barrier_wait(&gate);
     pool_free(pool);
     assert_int_equal(ran, 11 - refused);
@@ -181,7 +181,7 @@ static void run_traced(struct pool_job *job)
     traced->waited_ns = trace_sum_waits(&waits);
 }
 
-static void a_job_works_for_the_request_of_its_submitter(void **state)
+static void job_inherits_the_request_id_of_its_submitter(void **state)
 {
     struct traced job = {.job.run = run_traced};
     struct pool *pool;
@@ -194,17 +194,17 @@ static void a_job_works_for_the_request_of_its_submitter(void **state)
     (void)trace_set_request(0);
     pool_free(pool);
     assert_int_equal(job.request, 42);
-    assert_true(job.waited_ns > 0); /* for its thread */
+    assert_true(job.waited_ns > 0); /* time spent waiting for a thread */
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_job_runs_once_before_the_pool_is_gone),
-        cmocka_unit_test(a_job_works_for_the_request_of_its_submitter),
+        cmocka_unit_test(every_job_runs_once_before_the_pool_is_freed),
+        cmocka_unit_test(job_inherits_the_request_id_of_its_submitter),
         cmocka_unit_test(a_closed_pool_has_run_its_jobs_and_refuses_more),
         cmocka_unit_test(as_many_jobs_run_at_once_as_there_are_threads),
-        cmocka_unit_test(a_full_queue_refuses),
+        cmocka_unit_test(full_queue_refuses_jobs),
         cmocka_unit_test(many_threads_may_submit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -36,7 +36,7 @@ static void failing_fills_the_error_and_returns_the_code(void **state)
     assert_int_equal(alx_error_errno(&err), 0);
 }
 
-static void nobody_has_to_ask_for_the_reason(void **state)
+static void error_argument_may_be_null(void **state)
 {
     (void)state;
     assert_int_equal(alx_fail(NULL, ALX_ABORTED, "x"), ALX_ABORTED);
@@ -44,7 +44,7 @@ static void nobody_has_to_ask_for_the_reason(void **state)
     assert_int_equal(alx_from_errno(NULL, ENOENT, "x"), ALX_NOT_FOUND);
 }
 
-static void wrapping_tells_what_was_tried(void **state)
+static void wrapping_prepends_context(void **state)
 {
     struct alx_error err;
 
@@ -55,7 +55,7 @@ static void wrapping_tells_what_was_tried(void **state)
     assert_int_equal(err.posix, ECONNREFUSED);
 }
 
-static void long_messages_are_cut_not_overrun(void **state)
+static void long_messages_are_truncated(void **state)
 {
     struct alx_error err;
     char text[2000];
@@ -105,9 +105,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(codes_have_grpc_numbers_and_names),
         cmocka_unit_test(failing_fills_the_error_and_returns_the_code),
-        cmocka_unit_test(nobody_has_to_ask_for_the_reason),
-        cmocka_unit_test(wrapping_tells_what_was_tried),
-        cmocka_unit_test(long_messages_are_cut_not_overrun),
+        cmocka_unit_test(error_argument_may_be_null),
+        cmocka_unit_test(wrapping_prepends_context),
+        cmocka_unit_test(long_messages_are_truncated),
         cmocka_unit_test(errnos_keep_their_number_and_get_a_code),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

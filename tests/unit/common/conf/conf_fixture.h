@@ -1,4 +1,4 @@
-/* A directory with a site file, and an environment without anything of Alluxio's. */
+/* Fixture: a directory with a site file, and an environment without Alluxio's variables. */
 #ifndef ALX_TEST_CONF_FIXTURE_H
 #define ALX_TEST_CONF_FIXTURE_H
 
@@ -55,7 +55,8 @@ static void write_site(const char *text)
     assert_int_equal(fclose(file), 0);
 }
 
-/* Load with the site file @site and -D texts, NULL-terminated. */
+/* Load the configuration with @site as the site file. @overrides is a NULL-terminated list of -D
+ * arguments. */
 static enum alx_code try_load(const char *site, const char *const *overrides,
                               struct conf **out_conf, struct alx_error *err)
 {

@@ -5,7 +5,7 @@
 #include "common/base/buf.h"
 #include "conf_fixture.h"
 
-static void defaults_are_those_of_the_table(void **state)
+static void defaults_come_from_the_table(void **state)
 {
     struct conf *conf = load("", NULL);
     size_t count;
@@ -40,12 +40,12 @@ static void an_unset_key_reads_as_minus_one_false_or_empty(void **state)
     assert_true(conf_double(conf, CONF_ALLUXIO_USER_CLIENT_CACHE_STORE_OVERHEAD) == -1);
     assert_null(conf_list(conf, CONF_ALLUXIO_MASTER_EMBEDDED_JOURNAL_ADDRESSES, &count)[0]);
     assert_int_equal(count, 0);
-    /* A default taken from a key that has no value. */
+    /* This default refers to a key that has no value. */
     assert_null(conf_string(conf, CONF_ALLUXIO_WORKER_TIEREDSTORE_LEVEL1_DIRS_MEDIUMTYPE));
     conf_free(conf);
 }
 
-static void a_copy_is_changed_by_itself(void **state)
+static void derived_conf_changes_independently(void **state)
 {
     struct conf *conf = load("alluxio.underfs.s3.endpoint=a\nother.key=b\n"
                              "alluxio.underfs.s3.region=${other.key}\n",
@@ -70,7 +70,7 @@ static void a_copy_is_changed_by_itself(void **state)
     conf_free(conf);
 }
 
-static void defaults_of_the_machine_are_worked_out(void **state)
+static void machine_dependent_defaults_are_computed(void **state)
 {
     struct conf *conf = load("", NULL);
 
@@ -88,7 +88,7 @@ static void defaults_of_the_machine_are_worked_out(void **state)
     conf_free(conf);
 }
 
-static void sources_stand_in_their_order(void **state)
+static void sources_follow_their_precedence(void **state)
 {
     struct conf *conf;
     struct alx_error err;
@@ -123,7 +123,7 @@ static void sources_stand_in_their_order(void **state)
     conf_free(conf);
 }
 
-static void what_the_cluster_changed_counts_unless_the_command_line_says_otherwise(void **state)
+static void cluster_updates_apply_unless_set_on_the_command_line(void **state)
 {
     struct conf *conf = load("alluxio.user.file.writetype.default=THROUGH\n",
                              (const char *const[]){"alluxio.worker.rpc.port=1", NULL});
@@ -147,7 +147,7 @@ static void what_the_cluster_changed_counts_unless_the_command_line_says_otherwi
     conf_free(conf);
 }
 
-static void what_the_cluster_changed_is_known_to_the_next_start(void **state)
+static void cluster_updates_survive_a_restart(void **state)
 {
     struct conf *conf = load("alluxio.user.file.writetype.default=THROUGH\n", NULL);
     const struct conf_update updates[] = {
@@ -189,7 +189,7 @@ static void what_the_cluster_changed_is_known_to_the_next_start(void **state)
     assert_int_equal(rmdir(path), 0);
 }
 
-static void who_has_to_start_again_is_said(void **state)
+static void roles_that_need_a_restart_are_named(void **state)
 {
     (void)state;
     assert_string_equal(conf_starting(CONF_ALLUXIO_WORKER_NETWORK_KEEPALIVE_TIME), "workers");
@@ -199,7 +199,7 @@ static void who_has_to_start_again_is_said(void **state)
     assert_null(conf_starting("no.such.key"));
 }
 
-static void what_lasts_as_long_as_the_threshold_is_slow(void **state)
+static void duration_at_the_threshold_is_slow(void **state)
 {
     struct conf *conf = load("alluxio.fuse.logging.threshold=2ms\n", NULL);
     struct alx_error err;
@@ -214,7 +214,7 @@ static void what_lasts_as_long_as_the_threshold_is_slow(void **state)
     conf_free(conf);
 }
 
-static void java_options_in_the_environment_count(void **state)
+static void java_options_in_the_environment_apply(void **state)
 {
     struct conf *conf;
 
@@ -232,7 +232,7 @@ static void java_options_in_the_environment_count(void **state)
     (void)unsetenv("ALLUXIO_JAVA_OPTS");
 }
 
-static void references_are_replaced_through_all_sources(void **state)
+static void references_are_expanded_across_sources(void **state)
 {
     struct conf *conf = load("alluxio.home=/srv/alluxio\n"
                              "alluxio.master.journal.folder=${alluxio.work.dir}/j-${my.own}\n"
@@ -249,7 +249,7 @@ static void references_are_replaced_through_all_sources(void **state)
     conf_free(conf);
 }
 
-/* Loading @site fails, and the message has all of @words in it. */
+/* Assert that loading @site fails with a message that contains all of @words. */
 static void expect_refused(const char *site, const char *const *words)
 {
     struct conf *conf = NULL;
@@ -270,7 +270,7 @@ static void expect_refused(const char *site, const char *const *words)
         __VA_ARGS__, NULL                                                                          \
     }
 
-static void wrong_values_are_errors_that_tell_where_and_what(void **state)
+static void invalid_values_are_reported_with_location_and_value(void **state)
 {
     (void)state;
     expect_refused("# c\n\nalluxio.worker.rpc.port=12x\n",
@@ -291,19 +291,19 @@ static void wrong_values_are_errors_that_tell_where_and_what(void **state)
     expect_refused("a=\\u12", WORDS("alluxio-site.properties", "line 1"));
 }
 
-static void references_in_a_circle_are_an_error(void **state)
+static void circular_references_are_an_error(void **state)
 {
     (void)state;
     expect_refused("alluxio.home=${alluxio.work.dir}\n", WORDS("refers back to itself"));
     expect_refused("a=${a}\n", WORDS("refers back to itself"));
-    /* No circle, but it doubles at each link. */
+    /* Not a cycle, but the expansion doubles at each level. */
     expect_refused("a=${b}${b}\nb=${c}${c}\nc=${d}${d}\nd=${e}${e}\ne=${f}${f}\nf=${g}${g}\n"
                    "g=${h}${h}\nh=${i}${i}\ni=${j}${j}\nj=${k}${k}\nk=${l}${l}\nl=${m}${m}\n"
                    "m=${n}${n}\nn=\n",
                    WORDS("refers back to itself"));
 }
 
-static void enums_are_read_in_any_case_and_given_in_the_tables(void **state)
+static void enums_are_case_insensitive_and_normalised(void **state)
 {
     struct conf *conf = load("alluxio.user.file.writetype.default=cache_through\n", NULL);
 
@@ -313,7 +313,7 @@ static void enums_are_read_in_any_case_and_given_in_the_tables(void **state)
     conf_free(conf);
 }
 
-static void old_names_set_the_new_key_and_yield_to_it(void **state)
+static void aliases_set_the_key_with_lower_precedence(void **state)
 {
     struct conf *conf = load("alluxio.master.port=5\nalluxio.worker.memory.size=2GB\n", NULL);
 
@@ -378,7 +378,7 @@ static void keys_that_are_not_in_the_table_are_kept(void **state)
     conf_free(conf);
 }
 
-static void what_a_site_file_may_not_set_is_ignored_there(void **state)
+static void keys_not_allowed_in_a_site_file_are_ignored_there(void **state)
 {
     struct conf *conf = load("alluxio.logs.dir=/elsewhere\n", NULL);
 
@@ -390,7 +390,7 @@ static void what_a_site_file_may_not_set_is_ignored_there(void **state)
     conf_free(conf);
 }
 
-static void a_missing_directory_is_named(void **state)
+static void error_names_a_missing_directory(void **state)
 {
     struct conf_args args = {.conf_dir = "/nonexistent/conf"};
     struct conf *conf = NULL;
@@ -405,7 +405,7 @@ static void a_missing_directory_is_named(void **state)
     (void)unsetenv("ALLUXIO_CONF_DIR");
 }
 
-static void no_site_file_is_fine(void **state)
+static void site_file_is_optional(void **state)
 {
     struct conf_args args = {.conf_dir = conf_dir};
     struct conf *conf = NULL;
@@ -435,7 +435,7 @@ static void the_search_path_ends_at_the_first_site_file(void **state)
     conf_free(conf);
 }
 
-static void arguments_are_taken_out_until_two_dashes(void **state)
+static void options_are_consumed_up_to_a_double_dash(void **state)
 {
     char *argv[] = {"p", "-Da.b=c=d", "fs", "-C", "/conf", "ls", "-Dx=", "--", "-Dkept=1", NULL};
     char *broken[] = {"p", "-Dnothing", NULL}, *alone[] = {"p", "-C", NULL};
@@ -461,7 +461,7 @@ static void arguments_are_taken_out_until_two_dashes(void **state)
     assert_int_equal(conf_parse_args(&broken_argc, alone, &args, &err), ALX_INVALID_ARGUMENT);
 }
 
-static void a_change_reaches_what_refers_to_it_and_a_wrong_one_nothing(void **state)
+static void changes_propagate_to_references_unless_invalid(void **state)
 {
     struct conf *conf = load("my.key=${alluxio.web.threads}\n", NULL);
     struct alx_error err;
@@ -474,7 +474,7 @@ static void a_change_reaches_what_refers_to_it_and_a_wrong_one_nothing(void **st
 
     assert_int_equal(conf_set(conf, CONF_ALLUXIO_WORK_DIR, "/v", CONF_SOURCE_RUNTIME, &err),
                      ALX_OK);
-    assert_string_equal(before, "/w/logs"); /* old texts stay */
+    assert_string_equal(before, "/w/logs"); /* earlier strings stay valid */
     assert_int_equal(conf_set(conf, CONF_ALLUXIO_WEB_THREADS, "many", CONF_SOURCE_RUNTIME, &err),
                      ALX_INVALID_ARGUMENT);
     assert_non_null(strstr(err.message, "alluxio.web.threads"));
@@ -515,7 +515,7 @@ static void visit(void *context, const char *key, const char *value, const char 
     }
 }
 
-static void the_walk_is_ordered_and_masks_credentials(void **state)
+static void iteration_is_sorted_and_masks_credentials(void **state)
 {
     struct conf *conf = load("s3a.secretKey=hunter2\nzzz.own=1\n"
                              "alluxio.master.mount.table.root.option.s3a.secretKey=hunter2\n",
@@ -555,7 +555,7 @@ static void the_digest_depends_on_set_values_only(void **state)
     conf_free(c);
 }
 
-static void rows_tell_scope_level_and_values(void **state)
+static void rows_describe_scope_level_and_values(void **state)
 {
     const struct conf_property *row = conf_property_find("alluxio.worker.memory.size");
 
@@ -585,7 +585,7 @@ static void expect_no_effect(const char *site, const char *key, const char *reas
     conf_free(conf);
 }
 
-static void what_has_no_effect_depends_on_the_other_values(void **state)
+static void no_effect_reason_depends_on_other_keys(void **state)
 {
     static const char cache[] = CONF_ALLUXIO_MASTER_METASTORE_INODE_CACHE_MAX_SIZE;
     static const char user[] = CONF_ALLUXIO_FUSE_AUTH_POLICY_CUSTOM_USER;
@@ -595,7 +595,7 @@ static void what_has_no_effect_depends_on_the_other_values(void **state)
     static const char ttl[] = CONF_ALLUXIO_USER_FILE_CREATE_TTL_ACTION;
 
     (void)state;
-    expect_no_effect("", cache, NULL); /* nobody has set it */
+    expect_no_effect("", cache, NULL); /* not set */
     expect_no_effect("alluxio.master.metastore.inode.cache.max.size=9\n", cache,
                      "unless alluxio.master.metastore.inode=ROCKS");
     expect_no_effect("alluxio.master.metastore.inode.cache.max.size=9\n"
@@ -622,7 +622,7 @@ static void what_has_no_effect_depends_on_the_other_values(void **state)
                      ttl, NULL);
 }
 
-static void a_class_of_the_site_is_replaced_by_the_default(void **state)
+static void custom_class_falls_back_to_the_default(void **state)
 {
     static const char key[] = CONF_ALLUXIO_USER_BLOCK_WRITE_LOCATION_POLICY_CLASS;
     struct conf_args args = {.conf_dir = "/"};
@@ -652,7 +652,7 @@ static void a_class_of_the_site_is_replaced_by_the_default(void **state)
     conf_free(conf);
 }
 
-static void a_mount_option_is_a_property_of_stores(void **state)
+static void mount_options_are_ufs_properties(void **state)
 {
     static const char root[] = "alluxio.master.mount.table.root.option.";
     char key[256];
@@ -671,15 +671,15 @@ static void a_mount_option_is_a_property_of_stores(void **state)
     assert_true(conf_key_known(key));
 }
 
-/* The template with its examples switched on: "# key=value" lines lose their "# ". */
+/* Return the template with its examples enabled: "# key=value" lines lose their "# ". */
 static char *template_with_examples(void)
 {
     char program[PATH_MAX] = "", path[PATH_MAX + 64], line[1024];
     struct buf text = {0};
     FILE *file;
 
-    /* This program is build/KIND/tests/conf_test_conf. Compilers may know the source by a relative
-     * path, or by that of another copy of the tree (ccache). */
+    /* Find the template from the executable, build/KIND/tests/conf_test_conf. The compiler's path
+     * of the source may be relative, or belong to another copy of the tree (ccache). */
     assert_true(readlink("/proc/self/exe", program, sizeof(program) - 1) > 0);
     *strrchr(program, '/') = '\0';
     (void)snprintf(path, sizeof(path), "%s/../../../conf/alluxio-site.properties.template",
@@ -726,7 +726,7 @@ struct race {
     _Atomic bool done;
 };
 
-static void *read_all_the_time(void *arg)
+static void *read_until_done(void *arg)
 {
     struct race *race = arg;
 
@@ -749,7 +749,7 @@ static void readers_see_whole_values_while_others_write(void **state)
 
     (void)state;
     for (int i = 0; i < 3; i++) {
-        assert_int_equal(pthread_create(&threads[i], NULL, read_all_the_time, &race), 0);
+        assert_int_equal(pthread_create(&threads[i], NULL, read_until_done, &race), 0);
     }
     for (int i = 0; i < 200; i++) {
         char text[8], name[32];
@@ -770,39 +770,39 @@ static void readers_see_whole_values_while_others_write(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(defaults_are_those_of_the_table),
+        cmocka_unit_test(defaults_come_from_the_table),
         cmocka_unit_test(an_unset_key_reads_as_minus_one_false_or_empty),
-        cmocka_unit_test(a_copy_is_changed_by_itself),
-        cmocka_unit_test(defaults_of_the_machine_are_worked_out),
-        cmocka_unit_test(sources_stand_in_their_order),
-        cmocka_unit_test(what_the_cluster_changed_counts_unless_the_command_line_says_otherwise),
-        cmocka_unit_test(what_the_cluster_changed_is_known_to_the_next_start),
-        cmocka_unit_test(who_has_to_start_again_is_said),
-        cmocka_unit_test(what_lasts_as_long_as_the_threshold_is_slow),
-        cmocka_unit_test(java_options_in_the_environment_count),
-        cmocka_unit_test(references_are_replaced_through_all_sources),
-        cmocka_unit_test(wrong_values_are_errors_that_tell_where_and_what),
-        cmocka_unit_test(references_in_a_circle_are_an_error),
-        cmocka_unit_test(enums_are_read_in_any_case_and_given_in_the_tables),
-        cmocka_unit_test(old_names_set_the_new_key_and_yield_to_it),
+        cmocka_unit_test(derived_conf_changes_independently),
+        cmocka_unit_test(machine_dependent_defaults_are_computed),
+        cmocka_unit_test(sources_follow_their_precedence),
+        cmocka_unit_test(cluster_updates_apply_unless_set_on_the_command_line),
+        cmocka_unit_test(cluster_updates_survive_a_restart),
+        cmocka_unit_test(roles_that_need_a_restart_are_named),
+        cmocka_unit_test(duration_at_the_threshold_is_slow),
+        cmocka_unit_test(java_options_in_the_environment_apply),
+        cmocka_unit_test(references_are_expanded_across_sources),
+        cmocka_unit_test(invalid_values_are_reported_with_location_and_value),
+        cmocka_unit_test(circular_references_are_an_error),
+        cmocka_unit_test(enums_are_case_insensitive_and_normalised),
+        cmocka_unit_test(aliases_set_the_key_with_lower_precedence),
         cmocka_unit_test(the_last_of_two_lines_wins),
         cmocka_unit_test(templates_are_typed_by_their_row),
         cmocka_unit_test(keys_that_are_not_in_the_table_are_kept),
-        cmocka_unit_test(what_a_site_file_may_not_set_is_ignored_there),
-        cmocka_unit_test(a_missing_directory_is_named),
-        cmocka_unit_test(no_site_file_is_fine),
+        cmocka_unit_test(keys_not_allowed_in_a_site_file_are_ignored_there),
+        cmocka_unit_test(error_names_a_missing_directory),
+        cmocka_unit_test(site_file_is_optional),
         cmocka_unit_test(the_search_path_ends_at_the_first_site_file),
-        cmocka_unit_test(arguments_are_taken_out_until_two_dashes),
-        cmocka_unit_test(a_change_reaches_what_refers_to_it_and_a_wrong_one_nothing),
-        cmocka_unit_test(the_walk_is_ordered_and_masks_credentials),
+        cmocka_unit_test(options_are_consumed_up_to_a_double_dash),
+        cmocka_unit_test(changes_propagate_to_references_unless_invalid),
+        cmocka_unit_test(iteration_is_sorted_and_masks_credentials),
         cmocka_unit_test(the_digest_depends_on_set_values_only),
-        cmocka_unit_test(rows_tell_scope_level_and_values),
-        cmocka_unit_test(what_has_no_effect_depends_on_the_other_values),
-        cmocka_unit_test(a_class_of_the_site_is_replaced_by_the_default),
-        cmocka_unit_test(a_mount_option_is_a_property_of_stores),
+        cmocka_unit_test(rows_describe_scope_level_and_values),
+        cmocka_unit_test(no_effect_reason_depends_on_other_keys),
+        cmocka_unit_test(custom_class_falls_back_to_the_default),
+        cmocka_unit_test(mount_options_are_ufs_properties),
         cmocka_unit_test(the_template_of_the_site_file_is_valid),
         cmocka_unit_test(readers_see_whole_values_while_others_write),
     };
-    log_set_level(LOG_LEVEL_ERROR); /* warnings of what is tried here on purpose */
+    log_set_level(LOG_LEVEL_ERROR); /* the tests provoke warnings */
     return cmocka_run_group_tests(tests, set_up_dir, tear_down_dir);
 }

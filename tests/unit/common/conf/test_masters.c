@@ -1,4 +1,4 @@
-/* Where the masters are, from whichever property says it. */
+/* Finding the master addresses in the configuration. */
 #include "conf_fixture.h"
 
 #include "common/conf/masters.h"
@@ -13,7 +13,7 @@ static enum alx_code masters_of(const char *site, struct conf_master *out, size_
     return code;
 }
 
-static void the_first_property_that_is_set_counts(void **state)
+static void first_property_that_is_set_wins(void **state)
 {
     struct conf_master masters[CONF_MASTERS_MAX];
     struct alx_error err;
@@ -32,7 +32,7 @@ static void the_first_property_that_is_set_counts(void **state)
                      ALX_OK);
     assert_int_equal(count, 2);
     assert_string_equal(masters[1].host, "::1");
-    assert_int_equal(masters[1].port, 7); /* clients use another port than Raft */
+    assert_int_equal(masters[1].port, 7); /* the RPC port, not the Raft port */
     assert_int_equal(masters_of("alluxio.master.rpc.addresses=b:3\n"
                                 "alluxio.master.embedded.journal.addresses=a:1,[::1]:2\n",
                                 masters, &count, &err),
@@ -42,7 +42,7 @@ static void the_first_property_that_is_set_counts(void **state)
     assert_int_equal(masters[0].port, 3);
 }
 
-static void what_is_no_address_is_named(void **state)
+static void invalid_address_error_names_the_property(void **state)
 {
     static const char *const wrong[] = {"a", "a:", ":5", "a:x", "a:0", "a:65536", "a:5x"};
     struct conf_master masters[CONF_MASTERS_MAX];
@@ -62,9 +62,9 @@ static void what_is_no_address_is_named(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(the_first_property_that_is_set_counts, set_up_dir,
+        cmocka_unit_test_setup_teardown(first_property_that_is_set_wins, set_up_dir, tear_down_dir),
+        cmocka_unit_test_setup_teardown(invalid_address_error_names_the_property, set_up_dir,
                                         tear_down_dir),
-        cmocka_unit_test_setup_teardown(what_is_no_address_is_named, set_up_dir, tear_down_dir),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

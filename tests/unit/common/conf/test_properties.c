@@ -20,8 +20,8 @@ static enum alx_code collect(void *context, const char *key, const char *value, 
     return ALX_OK;
 }
 
-/* @expected: line<key><value> of each entry. */
-static void expect(const char *text, const char *expected)
+/* Assert that @text parses to @expected, which has line<key><value> for each entry. */
+static void expect_entries(const char *text, const char *expected)
 {
     struct buf found = {0};
     struct alx_error err;
@@ -33,7 +33,7 @@ static void expect(const char *text, const char *expected)
     buf_deinit(&found);
 }
 
-static void refuse(const char *text, size_t bytes, const char *word)
+static void expect_refused(const char *text, size_t bytes, const char *word)
 {
     struct buf found = {0};
     struct alx_error err;
@@ -46,52 +46,53 @@ static void refuse(const char *text, size_t bytes, const char *word)
 static void every_separator_is_understood(void **state)
 {
     (void)state;
-    expect("a=b", "1<a><b>");
-    expect("a = b\nc:d\re f\r\ng\t:\th", "1<a><b>2<c><d>3<e><f>4<g><h>");
-    expect("a==b\nc=d=e\nf:=g\nh i=j", "1<a><=b>2<c><d=e>3<f><=g>4<h><i=j>");
-    expect("alone\n=value\nempty=\n", "1<alone><>2<><value>3<empty><>");
-    expect("  \t indented = x  ", "1<indented><x  >");
+    expect_entries("a=b", "1<a><b>");
+    expect_entries("a = b\nc:d\re f\r\ng\t:\th", "1<a><b>2<c><d>3<e><f>4<g><h>");
+    expect_entries("a==b\nc=d=e\nf:=g\nh i=j", "1<a><=b>2<c><d=e>3<f><=g>4<h><i=j>");
+    expect_entries("alone\n=value\nempty=\n", "1<alone><>2<><value>3<empty><>");
+    expect_entries("  \t indented = x  ", "1<indented><x  >");
 }
 
 static void comments_and_blank_lines_are_skipped(void **state)
 {
     (void)state;
-    expect("# a=b\n  ! c=d\n\n   \n\t# x\\\ny=z#w", "6<y><z#w>");
-    expect("", "");
-    expect("\n\n", "");
-    expect("#", "");
+    expect_entries("# a=b\n  ! c=d\n\n   \n\t# x\\\ny=z#w", "6<y><z#w>");
+    expect_entries("", "");
+    expect_entries("\n\n", "");
+    expect_entries("#", "");
 }
 
 static void lines_are_continued(void **state)
 {
     (void)state;
-    expect("a=b\\\n   c\\\r\n\td\ne=f", "1<a><bcd>4<e><f>");
-    expect("a\\\nb=c", "1<ab><c>");
-    expect("a=b\\", "1<a><b>");
-    expect("a=b\\\\\nc=d", "1<a><b\\>2<c><d>");
-    expect("a=b\\\n# no comment", "1<a><b# no comment>");
+    expect_entries("a=b\\\n   c\\\r\n\td\ne=f", "1<a><bcd>4<e><f>");
+    expect_entries("a\\\nb=c", "1<ab><c>");
+    expect_entries("a=b\\", "1<a><b>");
+    expect_entries("a=b\\\\\nc=d", "1<a><b\\>2<c><d>");
+    expect_entries("a=b\\\n# no comment", "1<a><b# no comment>");
 }
 
 static void escapes_are_replaced(void **state)
 {
     (void)state;
-    expect("a\\=b\\:c\\ d=e", "1<a=b:c d><e>");
-    expect("a=\\t\\n\\r\\f\\q", "1<a><\t\n\r\fq>");
-    expect("a=\\u0041\\u00e4\\u20ac\\ud83d\\ude00", "1<a><A\xc3\xa4\xe2\x82\xac\xf0\x9f\x98\x80>");
-    expect("a=\xc3\xa4", "1<a><\xc3\xa4>");
+    expect_entries("a\\=b\\:c\\ d=e", "1<a=b:c d><e>");
+    expect_entries("a=\\t\\n\\r\\f\\q", "1<a><\t\n\r\fq>");
+    expect_entries("a=\\u0041\\u00e4\\u20ac\\ud83d\\ude00",
+                   "1<a><A\xc3\xa4\xe2\x82\xac\xf0\x9f\x98\x80>");
+    expect_entries("a=\xc3\xa4", "1<a><\xc3\xa4>");
 }
 
-static void what_is_malformed_is_refused_with_its_line(void **state)
+static void malformed_input_is_refused_with_its_line_number(void **state)
 {
     (void)state;
-    refuse("ok=1\na=\\u12", 11, "line 2");
-    refuse("a=\\u12g4", 8, "line 1");
-    refuse("a=\\ud83d", 8, "surrogate");
-    refuse("a=\\ude00", 8, "surrogate");
-    refuse("a=\\ud83d\\u0041", 14, "surrogate");
-    refuse("a=\\u0000", 8, "0000");
-    refuse("a=b\0c", 5, "NUL");
-    refuse("a=\\\0", 4, "NUL");
+    expect_refused("ok=1\na=\\u12", 11, "line 2");
+    expect_refused("a=\\u12g4", 8, "line 1");
+    expect_refused("a=\\ud83d", 8, "surrogate");
+    expect_refused("a=\\ude00", 8, "surrogate");
+    expect_refused("a=\\ud83d\\u0041", 14, "surrogate");
+    expect_refused("a=\\u0000", 8, "0000");
+    expect_refused("a=b\0c", 5, "NUL");
+    expect_refused("a=\\\0", 4, "NUL");
 }
 
 static void keys_and_values_have_a_limit(void **state)
@@ -107,17 +108,17 @@ static void keys_and_values_have_a_limit(void **state)
     text[value_at - 1] = '=';
     assert_int_equal(properties_parse(text, value_at + CONF_VALUE_BYTES_MAX, collect, &found, &err),
                      ALX_OK);
-    refuse(text, value_at + CONF_VALUE_BYTES_MAX + 1, "value is too long");
+    expect_refused(text, value_at + CONF_VALUE_BYTES_MAX + 1, "value is too long");
     text[value_at - 1] = 'x';
     text[value_at] = '=';
-    refuse(text, value_at + 10, "key is too long");
+    expect_refused(text, value_at + 10, "key is too long");
     buf_deinit(&found);
     free(text);
 }
 
-/* Cut at every byte: an error or fewer entries, never a read past the end (the sanitizer sees it).
- */
-static void a_file_cut_anywhere_is_harmless(void **state)
+/* Truncate at every byte. The parser must fail or return fewer entries, and never read past the end
+ * (the sanitizer checks this). */
+static void truncated_file_is_parsed_safely(void **state)
 {
     static const char whole[] = "# c\na\\u0041 = b\\\n  c\\ud83d\\ude00\r\nd:e\\";
 
@@ -163,7 +164,7 @@ static void files_are_read_and_errors_name_them(void **state)
     buf_deinit(&found);
 }
 
-static void the_nearest_name_is_found_when_one_is_near(void **state)
+static void similar_key_is_suggested(void **state)
 {
     (void)state;
     assert_string_equal(conf_nearest_key("alluxio.worker.rpc.prot"), "alluxio.worker.rpc.port");
@@ -179,11 +180,11 @@ int main(void)
         cmocka_unit_test(comments_and_blank_lines_are_skipped),
         cmocka_unit_test(lines_are_continued),
         cmocka_unit_test(escapes_are_replaced),
-        cmocka_unit_test(what_is_malformed_is_refused_with_its_line),
+        cmocka_unit_test(malformed_input_is_refused_with_its_line_number),
         cmocka_unit_test(keys_and_values_have_a_limit),
-        cmocka_unit_test(a_file_cut_anywhere_is_harmless),
+        cmocka_unit_test(truncated_file_is_parsed_safely),
         cmocka_unit_test(files_are_read_and_errors_name_them),
-        cmocka_unit_test(the_nearest_name_is_found_when_one_is_near),
+        cmocka_unit_test(similar_key_is_suggested),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

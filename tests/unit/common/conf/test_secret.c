@@ -1,4 +1,4 @@
-/* What is not shown. */
+/* Detection of property values that must be masked. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,7 +8,7 @@
 
 #include "common/conf/secret.h"
 
-static void keys_and_passwords_are_secret_wherever_they_stand(void **state)
+static void keys_and_embedded_passwords_are_secret(void **state)
 {
     static const char proxy[] = "alluxio.underfs.s3.proxy.host";
 
@@ -26,7 +26,7 @@ static void keys_and_passwords_are_secret_wherever_they_stand(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(keys_and_passwords_are_secret_wherever_they_stand),
+        cmocka_unit_test(keys_and_embedded_passwords_are_secret),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

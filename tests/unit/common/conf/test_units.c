@@ -10,7 +10,7 @@
 
 typedef enum alx_code (*parse_fn)(const char *text, int64_t *out, struct alx_error *err);
 
-static void expect(parse_fn parse, const char *text, int64_t value)
+static void expect_parsed(parse_fn parse, const char *text, int64_t value)
 {
     struct alx_error err;
     int64_t found = -77;
@@ -21,7 +21,7 @@ static void expect(parse_fn parse, const char *text, int64_t value)
     assert_int_equal(found, value);
 }
 
-static void refuse(parse_fn parse, const char *text)
+static void expect_refused(parse_fn parse, const char *text)
 {
     struct alx_error err;
     int64_t found = -77;
@@ -31,40 +31,40 @@ static void refuse(parse_fn parse, const char *text)
     assert_non_null(strstr(err.message, text));
 }
 
-static void sizes_are_read_in_steps_of_1024(void **state)
+static void size_units_are_powers_of_1024(void **state)
 {
     (void)state;
-    expect(conf_parse_bytes, "0", 0);
-    expect(conf_parse_bytes, "512", 512);
-    expect(conf_parse_bytes, "512B", 512);
-    expect(conf_parse_bytes, "64KB", 65536);
-    expect(conf_parse_bytes, "64k", 65536);
-    expect(conf_parse_bytes, "64 MB", 64 << 20);
-    expect(conf_parse_bytes, "1.5GB", 3ll << 29);
-    expect(conf_parse_bytes, ".5kb", 512);
-    expect(conf_parse_bytes, "2Tb", 2ll << 40);
-    expect(conf_parse_bytes, "1PB", 1ll << 50);
-    expect(conf_parse_bytes, " 7mb ", 7 << 20);
-    expect(conf_parse_bytes, "-1", -1);
-    expect(conf_parse_bytes, "9223372036854775807", INT64_MAX);
+    expect_parsed(conf_parse_bytes, "0", 0);
+    expect_parsed(conf_parse_bytes, "512", 512);
+    expect_parsed(conf_parse_bytes, "512B", 512);
+    expect_parsed(conf_parse_bytes, "64KB", 65536);
+    expect_parsed(conf_parse_bytes, "64k", 65536);
+    expect_parsed(conf_parse_bytes, "64 MB", 64 << 20);
+    expect_parsed(conf_parse_bytes, "1.5GB", 3ll << 29);
+    expect_parsed(conf_parse_bytes, ".5kb", 512);
+    expect_parsed(conf_parse_bytes, "2Tb", 2ll << 40);
+    expect_parsed(conf_parse_bytes, "1PB", 1ll << 50);
+    expect_parsed(conf_parse_bytes, " 7mb ", 7 << 20);
+    expect_parsed(conf_parse_bytes, "-1", -1);
+    expect_parsed(conf_parse_bytes, "9223372036854775807", INT64_MAX);
 }
 
 static void durations_are_read_with_all_units(void **state)
 {
     (void)state;
-    expect(conf_parse_ms, "100", 100);
-    expect(conf_parse_ms, "10ms", 10);
-    expect(conf_parse_ms, "5s", 5000);
-    expect(conf_parse_ms, "5sec", 5000);
-    expect(conf_parse_ms, "3m", 180000);
-    expect(conf_parse_ms, "3min", 180000);
-    expect(conf_parse_ms, "1h", 3600000);
-    expect(conf_parse_ms, "1hr", 3600000);
-    expect(conf_parse_ms, "1hour", 3600000);
-    expect(conf_parse_ms, "2d", 172800000);
-    expect(conf_parse_ms, "2 Day", 172800000);
-    expect(conf_parse_ms, "0.5s", 500);
-    expect(conf_parse_ms, "-1", -1);
+    expect_parsed(conf_parse_ms, "100", 100);
+    expect_parsed(conf_parse_ms, "10ms", 10);
+    expect_parsed(conf_parse_ms, "5s", 5000);
+    expect_parsed(conf_parse_ms, "5sec", 5000);
+    expect_parsed(conf_parse_ms, "3m", 180000);
+    expect_parsed(conf_parse_ms, "3min", 180000);
+    expect_parsed(conf_parse_ms, "1h", 3600000);
+    expect_parsed(conf_parse_ms, "1hr", 3600000);
+    expect_parsed(conf_parse_ms, "1hour", 3600000);
+    expect_parsed(conf_parse_ms, "2d", 172800000);
+    expect_parsed(conf_parse_ms, "2 Day", 172800000);
+    expect_parsed(conf_parse_ms, "0.5s", 500);
+    expect_parsed(conf_parse_ms, "-1", -1);
 }
 
 static void other_forms_and_too_large_values_are_refused(void **state)
@@ -75,21 +75,21 @@ static void other_forms_and_too_large_values_are_refused(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
-        refuse(conf_parse_bytes, texts[i]);
-        refuse(conf_parse_ms, texts[i]);
+        expect_refused(conf_parse_bytes, texts[i]);
+        expect_refused(conf_parse_ms, texts[i]);
     }
-    refuse(conf_parse_bytes, "");
-    refuse(conf_parse_bytes, "8192PB"); /* 2^63 */
-    refuse(conf_parse_bytes, "8192.0PB");
-    refuse(conf_parse_bytes, "1min");
-    refuse(conf_parse_ms, "1kb");
-    refuse(conf_parse_ms, "9223372036854775807s");
+    expect_refused(conf_parse_bytes, "");
+    expect_refused(conf_parse_bytes, "8192PB"); /* 2^63 */
+    expect_refused(conf_parse_bytes, "8192.0PB");
+    expect_refused(conf_parse_bytes, "1min");
+    expect_refused(conf_parse_ms, "1kb");
+    expect_refused(conf_parse_ms, "9223372036854775807s");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(sizes_are_read_in_steps_of_1024),
+        cmocka_unit_test(size_units_are_powers_of_1024),
         cmocka_unit_test(durations_are_read_with_all_units),
         cmocka_unit_test(other_forms_and_too_large_values_are_refused),
     };

@@ -1,4 +1,4 @@
-/* An HTTP client of a server that answers what the test tells it to, for one test. Include it as
+/* Per-test fixture: an HTTP client and a scripted server. Include it as
  * "unit/common/http/http_fixture.h". */
 #ifndef TESTS_HTTP_FIXTURE_H
 #define TESTS_HTTP_FIXTURE_H
@@ -14,7 +14,7 @@
 #include "common/http/http.h"
 #include "unit/common/http/http_server.h"
 
-/* A server and a client of it. */
+/* A server and its client. */
 struct fixture {
     struct server *server;
     struct http *http;
@@ -43,7 +43,7 @@ static inline const char *url_of(struct fixture *f, const char *rest)
     return f->url;
 }
 
-/* A request that runs while the test goes on. */
+/* An asynchronous request. */
 struct running {
     struct http_request request;
     sem_t ended;

@@ -1,5 +1,5 @@
-/* A small HTTP server inside the test, which answers whatever the test tells it to, wrong things
- * included. A thread for each connection. Include it as "unit/common/http/http_server.h". */
+/* A small in-process HTTP server with one thread per connection. The test's handler writes the
+ * responses, which may be malformed. Include it as "unit/common/http/http_server.h". */
 #ifndef TESTS_HTTP_SERVER_H
 #define TESTS_HTTP_SERVER_H
 
@@ -22,15 +22,15 @@
 
 struct server_request {
     char method[16];
-    char target[4096]; /* as it came: "/a%20b?x=1" */
+    char target[4096]; /* not decoded: "/a%20b?x=1" */
     char head[16384];  /* request line and headers */
-    struct buf body;   /* of a Content-Length, or chunked */
+    struct buf body;   /* sent with Content-Length or chunked */
     int socket;
-    unsigned number;     /* the how-manieth of the server, from 1 on */
-    unsigned connection; /* which came on the how-manieth connection, from 1 on */
+    unsigned number;     /* sequence number of the request, from 1 */
+    unsigned connection; /* sequence number of its connection, from 1 */
 };
 
-/* False: the connection is closed now. Runs on several threads. */
+/* Handle a request. Return false to close the connection. Runs on several threads. */
 typedef bool (*server_handler_fn)(void *context, struct server_request *request);
 
 struct server {
@@ -56,7 +56,7 @@ static inline void server_send(const struct server_request *request, const void 
         ssize_t sent = send(request->socket, data, bytes, MSG_NOSIGNAL);
 
         if (sent <= 0) {
-            return; /* the client has gone */
+            return; /* the client disconnected */
         }
         data = (const char *)data + sent;
         bytes -= (size_t)sent;
@@ -68,7 +68,7 @@ static inline void server_send_text(const struct server_request *request, const 
     server_send(request, text, strlen(text));
 }
 
-/* "200 OK", and "" or "Name: value\r\n..." */
+/* Send a response. @status is like "200 OK"; @headers is "" or "Name: value\r\n...". */
 static inline void server_answer(const struct server_request *request, const char *status,
                                  const char *headers, const void *body, size_t bytes)
 {
@@ -89,7 +89,7 @@ static inline void server_answer_text(const struct server_request *request, cons
     server_answer(request, status, headers, text, strlen(text));
 }
 
-/* The value of a header of the request, up to its end; false: there is none. */
+/* Copy the value of a request header to @out. Return false if the header is absent. */
 static inline bool server_header(const struct server_request *request, const char *name, char *out,
                                  size_t out_bytes)
 {
@@ -108,7 +108,7 @@ static inline bool server_header(const struct server_request *request, const cha
     return false;
 }
 
-/* One byte at a time is slow, and simple. */
+/* Read a line, one byte at a time: slow but simple. */
 static inline bool server_read_line(int socket, char *out, size_t out_bytes)
 {
     size_t length = 0;
@@ -190,7 +190,7 @@ static inline void *server_serve(void *arg)
         open = server_read_request(request);
         if (open) {
             request->number = atomic_fetch_add(&server->requests, 1) + 1;
-            /* A body that is cut off ends the connection, and is nobody's request. */
+            /* A truncated body closes the connection without calling the handler. */
             open = server_read_body(request) && server->handler(server->context, request);
         }
         buf_deinit(&request->body);
@@ -220,7 +220,7 @@ static inline void *server_accept(void *arg)
     }
 }
 
-/* Free it by server_stop(). */
+/* Start a server. Free it with server_stop(). */
 static inline struct server *server_start(server_handler_fn handler, void *context)
 {
     struct server *server = calloc(1, sizeof(*server));

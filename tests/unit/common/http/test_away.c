@@ -1,59 +1,58 @@
-/* A server that is away is told from one that is slow, and from a client that is. */
+/* The client distinguishes an unavailable server from a slow server and from its own stalls. */
 #include <linux/filter.h>
 
 #include "common/base/clock.h"
 #include "unit/common/http/http_fixture.h"
 
-static atomic_bool stands_still;
+static atomic_bool server_hangs;
 
-/* "/slow" takes a while; anything takes as long as the server stands still. */
-static bool stand_still(void *context, struct server_request *request)
+/* Delay "/slow" for a while, and block every request while server_hangs is set. */
+static bool reply_unless_hanging(void *context, struct server_request *request)
 {
     (void)context;
     if (strcmp(request->target, "/slow") == 0) {
         (void)usleep(600000);
     }
-    while (atomic_load(&stands_still)) {
+    while (atomic_load(&server_hangs)) {
         (void)usleep(1000);
     }
     server_answer_text(request, "200 OK", "", "here");
     return true;
 }
 
-static void a_server_that_stands_still_is_told_from_a_slow_answer(void **state)
+static void hung_server_is_distinguished_from_a_slow_response(void **state)
 {
-    struct fixture f =
-        open_fixture(stand_still, NULL, &(struct http_options){.silent_ms = 300, .idle_ms = 60000});
+    struct fixture f = open_fixture(reply_unless_hanging, NULL,
+                                    &(struct http_options){.silent_ms = 300, .idle_ms = 60000});
     const struct http_retry retry = {.first_ms = 1, .most_ms = 1};
     struct http_request request = {.method = "GET", .retry = &retry};
 
     (void)state;
     request.url = url_of(&f, "/slow");
-    request.keeps_trying = true; /* the test's own machine may stand still */
+    request.keeps_trying = true; /* the test machine itself may stall */
     assert_int_equal(http_run(f.http, &request, &f.err), ALX_OK);
     request.keeps_trying = false;
-    atomic_store(&stands_still, true);
-    for (int i = 0; i < 100; i++) { /* only the first waits */
+    atomic_store(&server_hangs, true);
+    for (int i = 0; i < 100; i++) { /* only the first request waits */
         assert_int_equal(http_run(f.http, &request, &f.err), ALX_UNAVAILABLE);
         assert_int_equal(f.err.posix, ALX_ERRNO_UFS_UNAVAILABLE);
     }
     assert_non_null(strstr(f.err.message, "no data transferred for 300 ms"));
-    atomic_store(&stands_still, false);
-    while (http_run(f.http, &request, &f.err) !=
-           ALX_OK) { /* that is noticed, though nobody waits */
+    atomic_store(&server_hangs, false);
+    while (http_run(f.http, &request, &f.err) != ALX_OK) { /* a background probe detects recovery */
         (void)usleep(1000);
     }
     http_request_deinit(&request);
     close_fixture(&f);
 }
 
-/* From the third connection on it answers; what comes on the first two is lost once they are broken. */
+/* Once @broken is set, requests on the first two connections are lost. Later connections work. */
 struct firewall {
     atomic_bool broken, over;
     atomic_uint lost, opened;
 };
 
-static bool pass_on(void *context, struct server_request *request)
+static bool reply_through_firewall(void *context, struct server_request *request)
 {
     struct firewall *firewall = context;
 
@@ -76,11 +75,11 @@ static bool pass_on(void *context, struct server_request *request)
     return true;
 }
 
-static void broken_kept_connections_cost_one_wait(void **state)
+static void broken_keepalive_connections_cost_one_timeout(void **state)
 {
     struct firewall firewall = {0};
-    struct fixture f =
-        open_fixture(pass_on, &firewall, &(struct http_options){.silent_ms = 90, .idle_ms = 200});
+    struct fixture f = open_fixture(reply_through_firewall, &firewall,
+                                    &(struct http_options){.silent_ms = 90, .idle_ms = 200});
     const struct http_retry retry = {.first_ms = 1, .most_ms = 1};
     struct running two[2] = {0};
 
@@ -94,7 +93,7 @@ static void broken_kept_connections_cost_one_wait(void **state)
         wait_for(&two[i]);
         assert_int_equal(two[i].request.status, 200);
     }
-    (void)usleep(2100000); /* libcurl counts the age of connections in seconds */
+    (void)usleep(2100000); /* libcurl measures connection age in seconds */
     atomic_store(&firewall.broken, true);
     for (int i = 0; i < 3; i++) {
         assert_int_equal(http_run(f.http, &two[0].request, &f.err), ALX_OK);
@@ -106,8 +105,8 @@ static void broken_kept_connections_cost_one_wait(void **state)
     close_fixture(&f);
 }
 
-/* A firewall forgets the first connection: what comes on it is dropped. */
-static bool be_forgotten(void *context, struct server_request *request)
+/* Simulate a firewall that forgets the first connection and drops its packets. */
+static bool drop_first_connection(void *context, struct server_request *request)
 {
     struct sock_filter none = {.code = BPF_RET | BPF_K};
     const struct sock_fprog drop = {.len = 1, .filter = &none};
@@ -121,10 +120,10 @@ static bool be_forgotten(void *context, struct server_request *request)
     return true;
 }
 
-static void a_connection_that_is_cut_off_is_told_from_a_slow_answer(void **state)
+static void dropped_connection_is_distinguished_from_a_slow_response(void **state)
 {
     atomic_bool forgotten = false;
-    struct fixture f = open_fixture(be_forgotten, &forgotten,
+    struct fixture f = open_fixture(drop_first_connection, &forgotten,
                                     &(struct http_options){.silent_ms = 300, .idle_ms = 60000});
     const struct http_retry retry = {.first_ms = 1, .most_ms = 1};
     struct http_request request = {
@@ -143,8 +142,9 @@ static void a_connection_that_is_cut_off_is_told_from_a_slow_answer(void **state
     close_fixture(&f);
 }
 
-/* Others wait until the host was asked whether it is there, and as long as it takes to ask again. */
-static bool say_later_to_probes(void *context, struct server_request *request)
+/* Reply 503 to probes. Hold other requests until the first probe has arrived and a second one would
+ * be due. */
+static bool reply_503_to_probes(void *context, struct server_request *request)
 {
     atomic_uint *probes = context;
 
@@ -161,10 +161,10 @@ static bool say_later_to_probes(void *context, struct server_request *request)
     return true;
 }
 
-static void a_server_that_says_later_is_there(void **state)
+static void server_that_throttles_probes_is_available(void **state)
 {
     atomic_uint probes = 0;
-    struct fixture f = open_fixture(say_later_to_probes, &probes,
+    struct fixture f = open_fixture(reply_503_to_probes, &probes,
                                     &(struct http_options){.silent_ms = 900, .idle_ms = 60000});
     struct http_request request = {.method = "GET", .url = url_of(&f, "/")};
 
@@ -175,11 +175,11 @@ static void a_server_that_says_later_is_there(void **state)
     close_fixture(&f);
 }
 
-/* The request that waits for its answer, and who gives it. */
+/* The request whose response another thread sends, and the semaphore that it then posts. */
 static struct server_request *_Atomic unanswered;
 static sem_t answered;
 
-static bool leave_the_answer_to_others(void *context, struct server_request *request)
+static bool defer_response(void *context, struct server_request *request)
 {
     (void)context;
     if (strcmp(request->method, "HEAD") == 0) {
@@ -192,7 +192,7 @@ static bool leave_the_answer_to_others(void *context, struct server_request *req
     return true;
 }
 
-/* On the client's thread, which stands still meanwhile. */
+/* Runs on the client's thread and stalls it. */
 static void pause_and_answer(struct http_request *request)
 {
     (void)usleep(600000);
@@ -201,9 +201,9 @@ static void pause_and_answer(struct http_request *request)
     end_running(request);
 }
 
-static void time_that_the_client_stood_still_does_not_count(void **state)
+static void client_stall_does_not_count_towards_the_timeout(void **state)
 {
-    struct fixture f = open_fixture(leave_the_answer_to_others, NULL,
+    struct fixture f = open_fixture(defer_response, NULL,
                                     &(struct http_options){.silent_ms = 500, .idle_ms = 60000});
     struct running waiting = {.request = {.method = "GET", .url = url_of(&f, "/")}};
     struct running refused = {.request = {.method = "GET", .url = "http://127.0.0.1:1/"}};
@@ -226,7 +226,7 @@ static void time_that_the_client_stood_still_does_not_count(void **state)
     close_fixture(&f);
 }
 
-#define LONG_WORK_PROBES 4u /* each comes a third of idle_ms or more after the one before */
+#define LONG_WORK_PROBES 4u /* probes are at least idle_ms / 3 apart */
 
 struct long_work {
     atomic_uint probes;
@@ -280,13 +280,13 @@ static void a_long_request_fails_when_its_host_stops_answering(void **state)
     close_fixture(&f);
 }
 
-enum fault { FAULT_NONE, FAULT_ERROR, FAULT_CUT };
+enum fault { FAULT_NONE, FAULT_ERROR, FAULT_TRUNCATED };
 
-static bool fail_as_told(void *context, struct server_request *request)
+static bool inject_fault(void *context, struct server_request *request)
 {
     enum fault fault = atomic_load((_Atomic enum fault *)context);
 
-    if (fault == FAULT_CUT) {
+    if (fault == FAULT_TRUNCATED) {
         server_send_text(request, "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nsome");
         return false;
     }
@@ -294,29 +294,28 @@ static bool fail_as_told(void *context, struct server_request *request)
     return true;
 }
 
-static void a_server_that_only_fails_is_away(void **state)
+static void server_that_only_fails_is_unavailable(void **state)
 {
-    const struct http_retry for_ever = {.first_ms = 10, .most_ms = 10};
+    const struct http_retry forever = {.first_ms = 10, .most_ms = 10};
 
     (void)state;
-    for (enum fault kind = FAULT_ERROR; kind <= FAULT_CUT; kind++) {
+    for (enum fault kind = FAULT_ERROR; kind <= FAULT_TRUNCATED; kind++) {
         _Atomic enum fault fault = kind;
         struct fixture f =
-            open_fixture(fail_as_told, &fault, &(struct http_options){.silent_ms = 300});
-        struct http_request request = {
-            .method = "GET", .url = url_of(&f, "/a"), .retry = &for_ever};
+            open_fixture(inject_fault, &fault, &(struct http_options){.silent_ms = 300});
+        struct http_request request = {.method = "GET", .url = url_of(&f, "/a"), .retry = &forever};
 
         for (int i = 0; i < 3; i++) {
             if (http_run(f.http, &request, &f.err) == ALX_OK) {
                 assert_int_equal(http_check(&request, &f.err), ALX_UNAVAILABLE);
             }
             assert_int_equal(f.err.posix, ALX_ERRNO_UFS_UNAVAILABLE);
-            assert_true(i == 0 || request.sent <= 1); /* only the first waits */
+            assert_true(i == 0 || request.sent <= 1); /* only the first request waits */
         }
         atomic_store(&fault, FAULT_NONE);
         for (int tries = 0; http_run(f.http, &request, &f.err) != ALX_OK; tries++) {
             assert_in_range(tries, 0, 10000);
-            (void)usleep(1000); /* the test's own machine may have stood still */
+            (void)usleep(1000); /* the test machine itself may have stalled */
         }
         assert_int_equal(request.status, 200);
         http_request_deinit(&request);
@@ -327,14 +326,14 @@ static void a_server_that_only_fails_is_away(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_server_that_stands_still_is_told_from_a_slow_answer),
-        cmocka_unit_test(broken_kept_connections_cost_one_wait),
-        cmocka_unit_test(a_connection_that_is_cut_off_is_told_from_a_slow_answer),
-        cmocka_unit_test(a_server_that_says_later_is_there),
-        cmocka_unit_test(time_that_the_client_stood_still_does_not_count),
+        cmocka_unit_test(hung_server_is_distinguished_from_a_slow_response),
+        cmocka_unit_test(broken_keepalive_connections_cost_one_timeout),
+        cmocka_unit_test(dropped_connection_is_distinguished_from_a_slow_response),
+        cmocka_unit_test(server_that_throttles_probes_is_available),
+        cmocka_unit_test(client_stall_does_not_count_towards_the_timeout),
         cmocka_unit_test(a_long_request_waits_while_its_host_answers_probes),
         cmocka_unit_test(a_long_request_fails_when_its_host_stops_answering),
-        cmocka_unit_test(a_server_that_only_fails_is_away),
+        cmocka_unit_test(server_that_only_fails_is_unavailable),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* For how long a request is repeated that gets nothing but errors. */
+/* How long a request is retried when it gets only errors. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -25,7 +25,7 @@ static uint64_t left_ms(struct http_failing *failing, struct http_failure failed
     return http_failing_left_ms(failing, &failed);
 }
 
-/* All but one of the tries that it takes to give a host up. */
+/* Record one failure fewer than it takes to give up on a host. */
 static void fail_at_once(struct http_failing *failing, uint64_t now_ms)
 {
     for (unsigned i = 1; i < HTTP_FAILING_TRIES; i++) {
@@ -33,15 +33,15 @@ static void fail_at_once(struct http_failing *failing, uint64_t now_ms)
     }
 }
 
-static void a_host_that_serves_nobody_is_waited_for_once(void **state)
+static void host_that_fails_all_requests_is_waited_for_once(void **state)
 {
-    const struct http_request look = {.method = "HEAD", .url = "http://h/one"};
+    const struct http_request head = {.method = "HEAD", .url = "http://h/one"};
     const struct http_request elsewhere = {.method = "GET", .url = "http://other/one"};
     struct http_failing failing = {0};
 
     (void)state;
     fail_at_once(&failing, 1000);
-    http_failing_served(&failing, &look, 9000);
+    http_failing_served(&failing, &head, 9000);
     http_failing_served(&failing, &elsewhere, 9000);
     assert_int_equal(left_ms(&failing, failure(&one, 1000, 15999)), 1);
     assert_int_equal(left_ms(&failing, failure(&one, 1000, 16000)), 0);
@@ -51,7 +51,7 @@ static void a_host_that_serves_nobody_is_waited_for_once(void **state)
     assert_int_equal(left_ms(&failing, failure(&two, 19000, 19000)), PATIENCE_MS);
 }
 
-static void a_few_long_tries_do_not_give_a_host_up(void **state)
+static void few_long_attempts_do_not_mark_a_host_as_failing(void **state)
 {
     struct http_failing failing = {0};
     uint64_t now_ms = 1000;
@@ -65,7 +65,7 @@ static void a_few_long_tries_do_not_give_a_host_up(void **state)
     assert_int_equal(left_ms(&failing, failure(&one, 1000, now_ms)), 0);
 }
 
-static void what_was_given_up_long_ago_is_forgotten(void **state)
+static void old_failures_expire(void **state)
 {
     const uint64_t later_ms = 16000 + HTTP_FAILING_KEPT_MS;
     struct http_failing failing = {0};
@@ -76,9 +76,10 @@ static void what_was_given_up_long_ago_is_forgotten(void **state)
     assert_int_equal(left_ms(&failing, failure(&one, later_ms, later_ms)), PATIENCE_MS);
 }
 
-static void while_others_are_served_a_request_has_all_its_time_once(void **state)
+static void request_gets_its_full_retry_time_once_while_others_succeed(void **state)
 {
-    const struct http_failure brief = failure(&two, 1000, 2000), last = failure(&one, 1000, 60000);
+    const struct http_failure short_failure = failure(&two, 1000, 2000),
+                              last = failure(&one, 1000, 60000);
     struct http_failing failing = {0};
 
     (void)state;
@@ -86,7 +87,7 @@ static void while_others_are_served_a_request_has_all_its_time_once(void **state
         http_failing_served(&failing, &two, now_ms - 1);
         assert_int_equal(left_ms(&failing, failure(&one, 1000, now_ms)), PATIENCE_MS - 1);
     }
-    assert_false(http_failing_end(&failing, &brief));
+    assert_false(http_failing_end(&failing, &short_failure));
     assert_true(http_failing_end(&failing, &last));
     http_failing_served(&failing, &two, 60001);
     assert_int_equal(left_ms(&failing, failure(&one, 60002, 60002)), 0);
@@ -96,10 +97,10 @@ static void while_others_are_served_a_request_has_all_its_time_once(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_host_that_serves_nobody_is_waited_for_once),
-        cmocka_unit_test(a_few_long_tries_do_not_give_a_host_up),
-        cmocka_unit_test(what_was_given_up_long_ago_is_forgotten),
-        cmocka_unit_test(while_others_are_served_a_request_has_all_its_time_once),
+        cmocka_unit_test(host_that_fails_all_requests_is_waited_for_once),
+        cmocka_unit_test(few_long_attempts_do_not_mark_a_host_as_failing),
+        cmocka_unit_test(old_failures_expire),
+        cmocka_unit_test(request_gets_its_full_retry_time_once_while_others_succeed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -15,7 +15,7 @@
 
 static const struct http_options defaults;
 
-/* --- What is sent, and what comes back --- */
+/* --- Requests and responses --- */
 
 static bool echo(void *context, struct server_request *request)
 {
@@ -42,7 +42,7 @@ static void a_request_is_answered(void **state)
     assert_int_equal(request.whole_bytes, request.answer.length_bytes);
     assert_int_equal(http_check(&request, &f.err), ALX_OK);
 
-    /* The same struct again: nothing is left of the last answer. */
+    /* Reusing the struct clears the previous response. */
     request.method = "HEAD";
     assert_int_equal(http_run(f.http, &request, &f.err), ALX_OK);
     assert_int_equal(request.answer.length_bytes, 0);
@@ -52,16 +52,16 @@ static void a_request_is_answered(void **state)
     close_fixture(&f);
 }
 
-static bool show_head(void *context, struct server_request *request)
+static bool echo_headers(void *context, struct server_request *request)
 {
     (void)context;
     server_answer_text(request, "200 OK", "", request->head);
     return true;
 }
 
-static void headers_are_sent_as_given_and_few_beside(void **state)
+static void headers_are_sent_as_given_with_few_defaults(void **state)
 {
-    struct fixture f = open_fixture(show_head, NULL, &defaults);
+    struct fixture f = open_fixture(echo_headers, NULL, &defaults);
     struct http_request request = {.method = "POST", .url = url_of(&f, "/?delete=")};
     char expected[256];
 
@@ -110,7 +110,7 @@ static void a_long_body_is_sent_from_memory_and_received_into_memory(void **stat
     close_fixture(&f);
 }
 
-/* A body whose pieces another thread brings. */
+/* A request body that another thread supplies piece by piece. */
 struct pieces {
     struct running running;
     _Atomic int ready;
@@ -132,9 +132,9 @@ static size_t give_piece(struct http_request *request, void *data, size_t capaci
     return 1;
 }
 
-static void a_body_of_unknown_length_comes_by_pieces(void **state)
+static void body_of_unknown_length_is_streamed(void **state)
 {
-    /* Waiting for us does not count as silence. */
+    /* Time spent waiting for our own body does not count as idle time. */
     struct fixture f = open_fixture(echo, NULL, &(struct http_options){.idle_ms = 400});
     struct pieces pieces = {.running.request = {
                                 .method = "PUT",
@@ -182,7 +182,7 @@ static bool answer_a_lot(void *context, struct server_request *request)
     return true;
 }
 
-static void content_is_handed_on_by_pieces_until_the_receiver_has_enough(void **state)
+static void response_is_streamed_until_the_sink_cancels(void **state)
 {
     struct fixture f = open_fixture(answer_a_lot, NULL, &defaults);
     struct counter counter = {{count_content}, 0};
@@ -194,7 +194,7 @@ static void content_is_handed_on_by_pieces_until_the_receiver_has_enough(void **
     assert_int_equal(request.received_bytes, 900000);
     assert_int_equal(http_run(f.http, &request, &f.err), ALX_CANCELLED);
 
-    /* The explanation of an error is no content, and is cut. */
+    /* An error body bypasses the sink and is truncated. */
     counter.count = 0;
     request.url = url_of(&f, "/bad");
     assert_int_equal(http_run(f.http, &request, &f.err), ALX_OK);
@@ -210,7 +210,7 @@ static void content_is_handed_on_by_pieces_until_the_receiver_has_enough(void **
 
 #define ALPHABET "abcdefghijklmnopqrstuvwxyz"
 
-/* Each way to answer a request for a range, by the name in the URL. */
+/* Reply to a range request in the way that the URL selects. */
 static bool answer_range(void *context, struct server_request *request)
 {
     char range[64] = "";
@@ -284,7 +284,7 @@ static void expect_range(struct fixture *f, const char *path, uint64_t offset_by
     http_request_deinit(&request);
 }
 
-static void only_the_range_that_was_asked_for_is_taken(void **state)
+static void only_the_requested_range_is_accepted(void **state)
 {
     struct fixture f = open_fixture(answer_range, NULL, &defaults);
 
@@ -307,7 +307,7 @@ static void only_the_range_that_was_asked_for_is_taken(void **state)
 
 /* --- Servers that misbehave --- */
 
-/* Say nothing until the client has gone. */
+/* Send nothing until the client disconnects. */
 static void wait_for_end(struct server_request *request)
 {
     char byte;
@@ -347,13 +347,13 @@ static bool misbehave(void *context, struct server_request *request)
     return false;
 }
 
-static void whatever_a_server_does_wrong_is_an_error_that_names_it(void **state)
+static void protocol_errors_name_the_server(void **state)
 {
     struct fixture f = open_fixture(misbehave, NULL, &(struct http_options){.idle_ms = 100});
     static const char *const ways[] = {"/cut",     "/cut-headers", "/cut-chunk", "/no-http",
                                        "/headers", "/closed",      "/stall",     "/silence"};
     struct http_request request = {.method = "GET"};
-    unsigned asked;
+    unsigned requests_before;
 
     (void)state;
     request.url = url_of(&f, "/continue");
@@ -365,16 +365,16 @@ static void whatever_a_server_does_wrong_is_an_error_that_names_it(void **state)
         assert_int_equal(http_run(f.http, &request, &f.err), ALX_UNAVAILABLE);
         assert_non_null(strstr(f.err.message, "127.0.0.1:"));
     }
-    /* Who asks a silent server next need not wait. */
-    asked = f.server->requests;
+    /* The next request to a silent server fails immediately. */
+    requests_before = f.server->requests;
     assert_int_equal(http_run(f.http, &request, &f.err), ALX_UNAVAILABLE);
     assert_non_null(strstr(f.err.message, "no data transferred for 100 ms"));
-    assert_int_equal(f.server->requests, asked);
+    assert_int_equal(f.server->requests, requests_before);
     http_request_deinit(&request);
     close_fixture(&f);
 }
 
-static void who_cannot_be_reached_is_named_without_secrets(void **state)
+static void connect_error_names_the_host_without_secrets(void **state)
 {
     struct fixture f = open_fixture(echo, NULL, &defaults);
     char url[128];
@@ -396,9 +396,9 @@ static void who_cannot_be_reached_is_named_without_secrets(void **state)
     http_close(f.http);
 }
 
-/* --- Repeating --- */
+/* --- Retries --- */
 
-/* Refuses the first of two requests. */
+/* Refuse every odd-numbered request. */
 static bool refuse_first(void *context, struct server_request *request)
 {
     const char *retry_after = context;
@@ -430,7 +430,7 @@ static enum alx_code sign(struct http_request *request, struct alx_error *err)
     return ALX_OK;
 }
 
-static void a_refused_request_is_prepared_anew_and_repeated(void **state)
+static void refused_request_is_prepared_again_and_retried(void **state)
 {
     struct fixture f = open_fixture(refuse_first, (void *)(uintptr_t) "", &defaults);
     const struct http_retry retry = {.tries_max = 2, .first_ms = 10, .most_ms = 1000};
@@ -453,7 +453,7 @@ static void a_refused_request_is_prepared_anew_and_repeated(void **state)
     close_fixture(&f);
 }
 
-static void a_server_may_say_when_to_come_back(void **state)
+static void retry_after_beyond_the_deadline_ends_retries(void **state)
 {
     struct fixture f =
         open_fixture(refuse_first, (void *)(uintptr_t) "Retry-After: 1\r\n", &defaults);
@@ -461,14 +461,14 @@ static void a_server_may_say_when_to_come_back(void **state)
     struct http_request request = {.method = "GET", .url = url_of(&f, "/"), .retry = &retry};
 
     (void)state;
-    /* In a second, which is later than we have time for. */
+    /* Retry-After is 1 s, which exceeds total_ms. */
     assert_int_equal(http_run(f.http, &request, &f.err), ALX_OK);
     assert_int_equal(request.status, 503);
     http_request_deinit(&request);
     close_fixture(&f);
 }
 
-static void an_error_on_the_way_is_repeated_and_then_told(void **state)
+static void transport_error_is_retried_and_then_reported(void **state)
 {
     struct fixture f = open_fixture(misbehave, NULL, &defaults);
     const struct http_retry retry = {.tries_max = 3, .first_ms = 1, .most_ms = 4};
@@ -482,7 +482,7 @@ static void an_error_on_the_way_is_repeated_and_then_told(void **state)
     close_fixture(&f);
 }
 
-/* --- Many at a time --- */
+/* --- Concurrency --- */
 
 #define MANY 400u
 
@@ -520,7 +520,7 @@ static void many_requests_share_few_connections(void **state)
     close_fixture(&f);
 }
 
-/* Closes each connection at its second request, without a word. One comes after the other. */
+/* Close each connection at its second request, without a response. Requests must be sequential. */
 static bool answer_once(void *context, struct server_request *request)
 {
     atomic_uint *count = context;
@@ -532,7 +532,7 @@ static bool answer_once(void *context, struct server_request *request)
     return true;
 }
 
-static void a_kept_connection_that_was_closed_is_replaced(void **state)
+static void closed_keepalive_connection_is_replaced(void **state)
 {
     atomic_uint count = 0;
     struct fixture f = open_fixture(answer_once, &count, &defaults);
@@ -549,9 +549,9 @@ static void a_kept_connection_that_was_closed_is_replaced(void **state)
     close_fixture(&f);
 }
 
-/* --- Cancelling --- */
+/* --- Cancellation --- */
 
-static void requests_are_cancelled_wherever_they_are(void **state)
+static void requests_can_be_cancelled_in_every_state(void **state)
 {
     struct fixture f = open_fixture(misbehave, NULL, &(struct http_options){.connections_max = 1});
     const struct http_retry retry = {.first_ms = 60000, .most_ms = 60000};
@@ -568,7 +568,7 @@ static void requests_are_cancelled_wherever_they_are(void **state)
     start(&f, &stalled);
     start(&f, &queued);
     start(&f, &left);
-    while (f.server->requests < 2) { /* the first waits for its next try */
+    while (f.server->requests < 2) { /* the first request is in backoff */
         (void)usleep(1000);
     }
     http_cancel(&queued.request);
@@ -578,7 +578,7 @@ static void requests_are_cancelled_wherever_they_are(void **state)
     wait_for(&delayed);
     http_cancel(&stalled.request);
     wait_for(&stalled);
-    http_stop_all(); /* cancels what is left, and takes no more */
+    http_stop_all(); /* cancels remaining requests and refuses new ones */
     wait_for(&left);
     assert_int_equal(http_run(f.http, &queued.request, &f.err), ALX_UNAVAILABLE);
     http_close(f.http);
@@ -593,9 +593,9 @@ static void requests_are_cancelled_wherever_they_are(void **state)
     server_stop(f.server);
 }
 
-/* --- On the way --- */
+/* --- Proxies and TLS --- */
 
-static void a_proxy_is_asked_if_there_is_one(void **state)
+static void configured_proxy_is_used(void **state)
 {
     struct fixture f = open_fixture(echo, NULL, &defaults);
     struct http_options options = {.proxy = f.server->url};
@@ -610,19 +610,19 @@ static void a_proxy_is_asked_if_there_is_one(void **state)
     close_fixture(&f);
 }
 
-/* OpenSSL's own server, with a certificate that nobody has signed. */
+/* OpenSSL's test server with a self-signed certificate. */
 #define TLS_SERVER                                                                                 \
     "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout key "       \
     "-out certificate -days 2 -subj /CN=x -addext subjectAltName=IP:127.0.0.1 2>/dev/null && "     \
     "exec openssl s_server -accept 127.0.0.1:0 -key key -cert certificate -www 2>&1"
 
-/* Its port; @out_pid is to be killed. */
+/* Start the TLS server and return its port. The caller kills @out_pid. */
 static int start_tls_server(const char *folder, pid_t *out_pid)
 {
     char line[256];
     int ends[2], port = 0;
     pid_t pid;
-    FILE *said;
+    FILE *output;
 
     assert_int_equal(pipe(ends), 0);
     pid = fork();
@@ -635,17 +635,17 @@ static int start_tls_server(const char *folder, pid_t *out_pid)
         _exit(1);
     }
     (void)close(ends[1]);
-    said = fdopen(ends[0], "r");
-    assert_non_null(said);
-    while (port == 0 && fgets(line, sizeof(line), said) != NULL) {
+    output = fdopen(ends[0], "r");
+    assert_non_null(output);
+    while (port == 0 && fgets(line, sizeof(line), output) != NULL) {
         (void)sscanf(line, "ACCEPT 127.0.0.1:%d", &port);
     }
-    (void)fclose(said);
+    (void)fclose(output);
     *out_pid = pid;
     return port;
 }
 
-static void certificates_are_believed_when_told_to(void **state)
+static void self_signed_certificate_needs_insecure_or_ca_file(void **state)
 {
     char folder[] = "/tmp/alluxd-http-XXXXXX", command[64], file[64], url[64];
     const struct http_options options[] = {{0}, {.insecure = true}, {.ca_file = file}};
@@ -676,22 +676,22 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_request_is_answered),
-        cmocka_unit_test(headers_are_sent_as_given_and_few_beside),
+        cmocka_unit_test(headers_are_sent_as_given_with_few_defaults),
         cmocka_unit_test(a_long_body_is_sent_from_memory_and_received_into_memory),
-        cmocka_unit_test(a_body_of_unknown_length_comes_by_pieces),
-        cmocka_unit_test(content_is_handed_on_by_pieces_until_the_receiver_has_enough),
-        cmocka_unit_test(only_the_range_that_was_asked_for_is_taken),
-        cmocka_unit_test(whatever_a_server_does_wrong_is_an_error_that_names_it),
-        cmocka_unit_test(who_cannot_be_reached_is_named_without_secrets),
-        cmocka_unit_test(a_refused_request_is_prepared_anew_and_repeated),
-        cmocka_unit_test(a_server_may_say_when_to_come_back),
-        cmocka_unit_test(an_error_on_the_way_is_repeated_and_then_told),
+        cmocka_unit_test(body_of_unknown_length_is_streamed),
+        cmocka_unit_test(response_is_streamed_until_the_sink_cancels),
+        cmocka_unit_test(only_the_requested_range_is_accepted),
+        cmocka_unit_test(protocol_errors_name_the_server),
+        cmocka_unit_test(connect_error_names_the_host_without_secrets),
+        cmocka_unit_test(refused_request_is_prepared_again_and_retried),
+        cmocka_unit_test(retry_after_beyond_the_deadline_ends_retries),
+        cmocka_unit_test(transport_error_is_retried_and_then_reported),
         cmocka_unit_test(many_requests_share_few_connections),
-        cmocka_unit_test(a_kept_connection_that_was_closed_is_replaced),
-        cmocka_unit_test(a_proxy_is_asked_if_there_is_one),
-        cmocka_unit_test(certificates_are_believed_when_told_to),
-        /* The last one, since it stops everything. */
-        cmocka_unit_test(requests_are_cancelled_wherever_they_are),
+        cmocka_unit_test(closed_keepalive_connection_is_replaced),
+        cmocka_unit_test(configured_proxy_is_used),
+        cmocka_unit_test(self_signed_certificate_needs_insecure_or_ca_file),
+        /* Must be last: it calls http_stop_all(). */
+        cmocka_unit_test(requests_can_be_cancelled_in_every_state),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -7,7 +7,7 @@
 
 #include "common/http/retry.h"
 
-static void waits_double_up_to_their_limit_and_vary(void **state)
+static void backoff_doubles_up_to_its_limit_with_jitter(void **state)
 {
     const struct http_retry retry = {.first_ms = 100, .most_ms = 1000};
     static const unsigned most_ms[] = {100, 200, 400, 800, 1000, 1000};
@@ -28,7 +28,7 @@ static void waits_double_up_to_their_limit_and_vary(void **state)
     }
 }
 
-static void tries_end_by_number_and_by_time(void **state)
+static void retries_are_limited_by_count_and_time(void **state)
 {
     const struct http_retry three = {.tries_max = 3, .first_ms = 10, .most_ms = 10};
     const struct http_retry second = {.first_ms = 10, .most_ms = 10, .total_ms = 1000};
@@ -53,7 +53,7 @@ static uint64_t wait_after(const char *retry_after)
     return http_retry_next(&retry, &one, &wait) ? wait : UINT64_MAX;
 }
 
-static void the_server_may_ask_for_more_time(void **state)
+static void retry_after_extends_the_backoff(void **state)
 {
     (void)state;
     assert_int_equal(wait_after("3"), 3000);
@@ -70,9 +70,9 @@ static void the_server_may_ask_for_more_time(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(waits_double_up_to_their_limit_and_vary),
-        cmocka_unit_test(tries_end_by_number_and_by_time),
-        cmocka_unit_test(the_server_may_ask_for_more_time),
+        cmocka_unit_test(backoff_doubles_up_to_its_limit_with_jitter),
+        cmocka_unit_test(retries_are_limited_by_count_and_time),
+        cmocka_unit_test(retry_after_extends_the_backoff),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

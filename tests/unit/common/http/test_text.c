@@ -17,7 +17,7 @@ static void expect_escaped(const char *text, const char *kept, const char *expec
     buf_deinit(&out);
 }
 
-static void all_but_the_plainest_characters_are_escaped(void **state)
+static void all_but_unreserved_characters_are_escaped(void **state)
 {
     (void)state;
     expect_escaped("AZaz09-_.~", "", "AZaz09-_.~");
@@ -27,7 +27,7 @@ static void all_but_the_plainest_characters_are_escaped(void **state)
     expect_escaped("a/b", "", "a%2Fb");
 }
 
-static void unescaping_is_the_reverse(void **state)
+static void unescape_reverses_escape(void **state)
 {
     char text[] = "a%20b%2fc%C3%a9+%zz%4", nul[] = "a%00b";
 
@@ -46,7 +46,7 @@ static void expect_resolved(const char *reference, const char *expected)
     buf_deinit(&out);
 }
 
-static void links_mean_something_on_their_page(void **state)
+static void references_resolve_against_the_base_url(void **state)
 {
     struct buf out = {0};
 
@@ -59,7 +59,7 @@ static void links_mean_something_on_their_page(void **state)
     buf_deinit(&out);
 }
 
-static void dates_are_read_in_all_their_forms(void **state)
+static void all_http_date_formats_are_parsed(void **state)
 {
     static const char *const same[] = {"Sun, 06 Nov 1994 08:49:37 GMT",
                                        "Sunday, 06-Nov-94 08:49:37 GMT",
@@ -78,10 +78,10 @@ static void dates_are_read_in_all_their_forms(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(all_but_the_plainest_characters_are_escaped),
-        cmocka_unit_test(unescaping_is_the_reverse),
-        cmocka_unit_test(links_mean_something_on_their_page),
-        cmocka_unit_test(dates_are_read_in_all_their_forms),
+        cmocka_unit_test(all_but_unreserved_characters_are_escaped),
+        cmocka_unit_test(unescape_reverses_escape),
+        cmocka_unit_test(references_resolve_against_the_base_url),
+        cmocka_unit_test(all_http_date_formats_are_parsed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,7 +8,7 @@
 
 #include "common/metrics/histogram.h"
 
-static double only_value(uint64_t value)
+static double recorded_value(uint64_t value)
 {
     struct histogram *histogram = calloc(1, sizeof(*histogram));
     struct histogram_view *view = calloc(1, sizeof(*view));
@@ -17,8 +17,7 @@ static double only_value(uint64_t value)
     assert_non_null(histogram);
     assert_non_null(view);
     histogram_record(histogram, value);
-    histogram_record(histogram, UINT64_C(1)
-                                    << 60); /* so that the largest does not hide the bucket */
+    histogram_record(histogram, UINT64_C(1) << 60); /* keeps the maximum from capping the result */
     histogram_read(histogram, view);
     assert_int_equal(view->count, 2);
     found = histogram_quantile(view, 0.5);
@@ -27,20 +26,20 @@ static double only_value(uint64_t value)
     return found;
 }
 
-static void every_value_is_found_within_four_percent(void **state)
+static void quantiles_are_accurate_within_four_percent(void **state)
 {
     (void)state;
     for (uint64_t value = 0; value < 16; value++) {
-        assert_true(only_value(value) == (double)value);
+        assert_true(recorded_value(value) == (double)value);
     }
     for (uint64_t value = 16; value < UINT64_C(1) << 42; value += value / 7 + 1) {
-        double found = only_value(value), off = found - (double)value;
+        double found = recorded_value(value), off = found - (double)value;
 
         assert_true((off < 0 ? -off : off) <= 0.032 * (double)value);
     }
 }
 
-static void what_is_longer_than_the_scale_counts_as_its_end(void **state)
+static void values_beyond_the_scale_go_to_the_last_bucket(void **state)
 {
     struct histogram *histogram = calloc(1, sizeof(*histogram));
     struct histogram_view *view = calloc(1, sizeof(*view));
@@ -64,8 +63,8 @@ static void what_is_longer_than_the_scale_counts_as_its_end(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_value_is_found_within_four_percent),
-        cmocka_unit_test(what_is_longer_than_the_scale_counts_as_its_end),
+        cmocka_unit_test(quantiles_are_accurate_within_four_percent),
+        cmocka_unit_test(values_beyond_the_scale_go_to_the_last_bucket),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

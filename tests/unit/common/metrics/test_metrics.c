@@ -19,7 +19,7 @@ static const char *prometheus(struct buf *out)
     return buf_text(out);
 }
 
-static void one_name_is_one_metric(void **state)
+static void same_name_returns_the_same_metric(void **state)
 {
     struct metric *a = metric_counter("Test.One", "A counter.");
 
@@ -30,7 +30,7 @@ static void one_name_is_one_metric(void **state)
     assert_int_equal(metric_value(a), 5);
 }
 
-static void gauges_go_up_and_down_and_may_be_asked(void **state)
+static void gauges_go_up_and_down(void **state)
 {
     struct metric *gauge = metric_gauge("Test.Gauge", "A gauge.");
 
@@ -42,7 +42,7 @@ static void gauges_go_up_and_down_and_may_be_asked(void **state)
 
 static int64_t read_number(void *context)
 {
-    /* Registering from inside a reading must not lock up. */
+    /* Registering a metric from a gauge callback must not deadlock. */
     (void)metric_counter("Test.FromInside", "Made while rendering.");
     return *(const int64_t *)context;
 }
@@ -72,7 +72,7 @@ static void *count_up(void *arg)
     return NULL;
 }
 
-static void nothing_is_lost_between_threads(void **state)
+static void concurrent_updates_are_not_lost(void **state)
 {
     struct metric *metrics[] = {metric_counter("Test.Many", "x"),
                                 metric_timer("Test.ManyTimes", "x"),
@@ -91,7 +91,7 @@ static void nothing_is_lost_between_threads(void **state)
     assert_int_equal(metric_value(metrics[2]), 0);
 }
 
-/* The number after @name in @text. */
+/* Return the number that follows @name in @text. */
 static double number_after(const char *text, const char *name)
 {
     const char *at = strstr(text, name);
@@ -124,7 +124,7 @@ static void a_timer_is_a_summary_in_seconds(void **state)
     buf_deinit(&out);
 }
 
-static void a_part_counts_for_the_whole_and_for_itself(void **state)
+static void tagged_timer_also_updates_its_parent(void **state)
 {
     const struct metric_tag tags[] = {
         {"UFS", "s3://b/\"a\".d"}, {"Operation", "Read"}, {NULL, NULL}};
@@ -149,7 +149,7 @@ static void a_part_counts_for_the_whole_and_for_itself(void **state)
     assert_non_null(strstr(text, "\nTest_Whole_seconds_bucket{" LABELS ",le=\"+Inf\"} 2\n"));
     assert_non_null(strstr(text, "\nTest_Whole_seconds_sum{" LABELS "} 0.005005\n"));
     assert_non_null(strstr(text, "\nTest_Whole_seconds_count{" LABELS "} 2\n"));
-    assert_null(strstr(text, "Test_List")); /* never happened */
+    assert_null(strstr(text, "Test_List")); /* it has no samples */
     metric_record_ns(metric_timer_part(whole, "Test.List", other), 1);
     text = prometheus(&out);
     assert_non_null(strstr(text, "\nTest_List_count 1\n"));
@@ -158,7 +158,7 @@ static void a_part_counts_for_the_whole_and_for_itself(void **state)
     buf_deinit(&out);
 }
 
-static void the_share_of_a_user_counts_for_its_timer_and_the_whole(void **state)
+static void per_user_timer_also_updates_its_parents(void **state)
 {
     const struct metric_tag tags[] = {{"Operation", "Get"}, {NULL, NULL}};
     struct metric *whole = metric_timer("Test.Calls", "All of them.");
@@ -185,7 +185,7 @@ static void the_share_of_a_user_counts_for_its_timer_and_the_whole(void **state)
     buf_deinit(&out);
 }
 
-static void a_counter_has_shares_of_so_many_users_only(void **state)
+static void per_user_counters_are_limited(void **state)
 {
     struct metric *counter = metric_counter("Test.Failures", "x");
     struct buf out = {0};
@@ -202,7 +202,7 @@ static void a_counter_has_shares_of_so_many_users_only(void **state)
     assert_int_equal(metric_value(counter), 1 + 2 * (METRIC_USERS_MAX + 1));
     assert_non_null(strstr(text, "\nTest_Failures_User:user32 2\n"));
     assert_null(strstr(text, "Test_Failures_User:user33"));
-    assert_null(strstr(text, "Test_Failures{")); /* a sum over its labels would count twice */
+    assert_null(strstr(text, "Test_Failures{")); /* a sum over labels would count twice */
     buf_deinit(&out);
 }
 
@@ -212,7 +212,7 @@ static void tags_are_labels_too(void **state)
 
     (void)state;
     metric_add(metric_counter_of("Test.PerUfs", "UFS", "/a.b/100%", "x"), 7);
-    metric_add(metric_counter_of("Test.PerUfs", "UFS", "/\xff", "x"), 8); /* no UTF-8 */
+    metric_add(metric_counter_of("Test.PerUfs", "UFS", "/\xff", "x"), 8); /* invalid UTF-8 */
     const char *text = prometheus(&out);
 
     assert_non_null(strstr(text, "\nTest_PerUfs_UFS:_2Fa_2Eb_2F100_25 7\n"));
@@ -222,18 +222,18 @@ static void tags_are_labels_too(void **state)
     buf_deinit(&out);
 }
 
-static double read_share(void *context)
+static double read_ratio(void *context)
 {
     (void)context;
     return 0.25;
 }
 
-static void a_share_keeps_its_fraction(void **state)
+static void real_gauge_keeps_its_fraction(void **state)
 {
     struct buf out = {0};
 
     (void)state;
-    metric_real_fn("Test.Share", "x", read_share, NULL);
+    metric_real_fn("Test.Share", "x", read_ratio, NULL);
     assert_non_null(strstr(prometheus(&out), "\nTest_Share 0.25\n"));
     buf_clear(&out);
     assert_true(metrics_render_json(&out));
@@ -241,7 +241,7 @@ static void a_share_keeps_its_fraction(void **state)
     buf_deinit(&out);
 }
 
-static void prometheus_text_keeps_its_grammar(void **state)
+static void prometheus_output_is_well_formed(void **state)
 {
     struct buf out = {0};
 
@@ -259,7 +259,7 @@ static void prometheus_text_keeps_its_grammar(void **state)
     const char *twice = strstr(text, "# TYPE Test_Twice ");
 
     assert_non_null(twice);
-    assert_null(strstr(twice + 1, "# TYPE Test_Twice ")); /* else no scraper reads the page */
+    assert_null(strstr(twice + 1, "# TYPE Test_Twice ")); /* scrapers reject duplicates */
     buf_deinit(&out);
 }
 
@@ -340,27 +340,27 @@ static void clearing_zeroes_counters_and_timers_but_no_gauges(void **state)
                 values[METRIC_TIMER] == 0);
 }
 
-static int64_t count_asking(void *context)
+static int64_t count_calls(void *context)
 {
     return ++*(int *)context;
 }
 
-static void gauges_are_asked_only_where_all_are_wanted(void **state)
+static void gauge_callbacks_run_only_in_a_full_iteration(void **state)
 {
-    static int asked; /* metrics live for ever */
+    static int calls; /* metrics are never unregistered */
     double values[3] = {-1, -1, -1};
 
     (void)state;
-    metric_gauge_fn("Test.CountsAsking", "x", count_asking, &asked);
+    metric_gauge_fn("Test.CountsAsking", "x", count_calls, &calls);
     metric_set(metric_gauge("Test.ClearGauge", "x"), 8);
     metrics_for_each_kept(find_value, values);
-    assert_int_equal(asked, 0);
+    assert_int_equal(calls, 0);
     assert_true(values[METRIC_GAUGE] == 8);
     metrics_for_each(find_value, values);
-    assert_int_equal(asked, 1);
+    assert_int_equal(calls, 1);
 }
 
-static void the_process_reports_itself(void **state)
+static void process_metrics_are_reported(void **state)
 {
     struct buf out = {0};
 
@@ -378,22 +378,22 @@ static void the_process_reports_itself(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_name_is_one_metric),
-        cmocka_unit_test(gauges_go_up_and_down_and_may_be_asked),
+        cmocka_unit_test(same_name_returns_the_same_metric),
+        cmocka_unit_test(gauges_go_up_and_down),
         cmocka_unit_test(a_gauge_is_read_when_it_is_rendered),
-        cmocka_unit_test(nothing_is_lost_between_threads),
+        cmocka_unit_test(concurrent_updates_are_not_lost),
         cmocka_unit_test(a_timer_is_a_summary_in_seconds),
-        cmocka_unit_test(a_part_counts_for_the_whole_and_for_itself),
-        cmocka_unit_test(the_share_of_a_user_counts_for_its_timer_and_the_whole),
-        cmocka_unit_test(a_counter_has_shares_of_so_many_users_only),
+        cmocka_unit_test(tagged_timer_also_updates_its_parent),
+        cmocka_unit_test(per_user_timer_also_updates_its_parents),
+        cmocka_unit_test(per_user_counters_are_limited),
         cmocka_unit_test(tags_are_labels_too),
-        cmocka_unit_test(a_share_keeps_its_fraction),
-        cmocka_unit_test(prometheus_text_keeps_its_grammar),
+        cmocka_unit_test(real_gauge_keeps_its_fraction),
+        cmocka_unit_test(prometheus_output_is_well_formed),
         cmocka_unit_test(a_workers_metrics_are_shown_with_its_host),
         cmocka_unit_test(json_has_the_groups_of_the_servlet),
         cmocka_unit_test(clearing_zeroes_counters_and_timers_but_no_gauges),
-        cmocka_unit_test(gauges_are_asked_only_where_all_are_wanted),
-        cmocka_unit_test(the_process_reports_itself),
+        cmocka_unit_test(gauge_callbacks_run_only_in_a_full_iteration),
+        cmocka_unit_test(process_metrics_are_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

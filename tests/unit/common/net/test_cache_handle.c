@@ -1,4 +1,5 @@
-/* The shared half of the lease protocol: presence map and packets with descriptors. */
+/* The part of the cache handle protocol that clients and workers share: the presence map, and
+ * packets that carry descriptors. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,8 +21,8 @@
 #define PAGES 200u
 #define PAGE_BYTES 4096u
 
-/* Workers hang up on a packet with a NUL behind the request. */
-static void ids_travel_as_text(void **state)
+/* Workers close the connection if a packet has a NUL after the request. */
+static void ids_are_encoded_as_text(void **state)
 {
     static const uint64_t ids[] = {0, 1, 0x0123456789abcdef, 33554431, UINT64_MAX};
     char digits[CACHE_HANDLE_ID_DIGITS + 1] = "";
@@ -40,14 +41,14 @@ static void ids_travel_as_text(void **state)
     assert_false(cache_handle_get_id(digits, &id));
 }
 
-static void a_range_is_there_when_every_page_of_it_is(void **state)
+static void range_is_present_if_all_its_pages_are(void **state)
 {
     uint8_t map[PAGES / 8];
     unsigned seed = 7;
 
     (void)state;
     for (unsigned round = 0; round < 300; round++) {
-        /* Mostly present, so that both answers are common. */
+        /* Keep most pages present, so that both results are common. */
         memset(map, 0xff, sizeof(map));
         for (unsigned i = 0; i < round % 5; i++) {
             unsigned page = (unsigned)rand_r(&seed) % PAGES;
@@ -98,13 +99,13 @@ static int teardown(void **state)
 {
     struct pair *pair = *state;
 
-    (void)close(pair->ends[0]); /* closed already by some tests */
+    (void)close(pair->ends[0]); /* some tests have already closed it */
     (void)close(pair->ends[1]);
     free(pair);
     return 0;
 }
 
-/* A descriptor of an empty file. */
+/* Return a descriptor of an empty file. */
 static int make_file(void)
 {
     int fd = memfd_create("lease", MFD_CLOEXEC);
@@ -240,7 +241,7 @@ static void more_descriptors_than_allowed_are_refused_and_closed(void **state)
     assert_int_equal(open_fds(), before);
 }
 
-static void a_packet_comes_alone_where_no_more_descriptors_may_be_open(void **state)
+static void packet_arrives_without_descriptors_at_the_open_file_limit(void **state)
 {
     struct pair *pair = *state;
     struct alx_error err = {0};
@@ -263,7 +264,7 @@ static void a_packet_comes_alone_where_no_more_descriptors_may_be_open(void **st
     (void)close(sent[1]);
 }
 
-static void a_peer_that_is_gone_is_unavailable_with_econnreset(void **state)
+static void closed_peer_is_unavailable_with_econnreset(void **state)
 {
     struct pair *pair = *state;
     struct alx_error err = {0};
@@ -282,8 +283,8 @@ static void a_peer_that_is_gone_is_unavailable_with_econnreset(void **state)
     assert_int_equal(err.posix, ECONNRESET);
 }
 
-/* Each field that cache_handle.h names for a kind of request is as the client has set it. */
-static void the_number_of_a_request_replaces_nothing(void **state)
+/* Setting the trace id preserves every field that cache_handle.h defines for the operation. */
+static void trace_id_overwrites_no_used_field(void **state)
 {
     (void)state;
     for (uint32_t op = CACHE_HANDLE_OPEN; op <= CACHE_HANDLE_KEEP; op++) {
@@ -309,7 +310,7 @@ static void the_number_of_a_request_replaces_nothing(void **state)
     }
 }
 
-static void the_last_packets_of_a_peer_that_left_replies_unread_arrive(void **state)
+static void packets_arrive_after_the_peer_closes_with_unread_replies(void **state)
 {
     struct pair *pair = *state;
     struct alx_error err = {0};
@@ -334,7 +335,7 @@ static void the_last_packets_of_a_peer_that_left_replies_unread_arrive(void **st
     assert_int_equal(err.posix, ECONNRESET);
 }
 
-static void a_socket_that_does_not_block_says_eagain(void **state)
+static void nonblocking_socket_fails_with_eagain(void **state)
 {
     struct pair *pair = *state;
     struct alx_error err = {0};
@@ -361,23 +362,23 @@ static void a_socket_that_does_not_block_says_eagain(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(ids_travel_as_text),
-        cmocka_unit_test(a_range_is_there_when_every_page_of_it_is),
+        cmocka_unit_test(ids_are_encoded_as_text),
+        cmocka_unit_test(range_is_present_if_all_its_pages_are),
         cmocka_unit_test(range_ends_at_page_bounds_exactly),
-        cmocka_unit_test(the_number_of_a_request_replaces_nothing),
+        cmocka_unit_test(trace_id_overwrites_no_used_field),
         cmocka_unit_test_setup_teardown(packets_carry_bytes_and_descriptors, setup, teardown),
         cmocka_unit_test_setup_teardown(the_largest_packet_goes_through, setup, teardown),
         cmocka_unit_test_setup_teardown(
             a_packet_over_the_capacity_is_refused_and_its_descriptors_closed, setup, teardown),
         cmocka_unit_test_setup_teardown(more_descriptors_than_allowed_are_refused_and_closed, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(a_packet_comes_alone_where_no_more_descriptors_may_be_open,
+        cmocka_unit_test_setup_teardown(packet_arrives_without_descriptors_at_the_open_file_limit,
                                         setup, teardown),
-        cmocka_unit_test_setup_teardown(a_peer_that_is_gone_is_unavailable_with_econnreset, setup,
+        cmocka_unit_test_setup_teardown(closed_peer_is_unavailable_with_econnreset, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(the_last_packets_of_a_peer_that_left_replies_unread_arrive,
+        cmocka_unit_test_setup_teardown(packets_arrive_after_the_peer_closes_with_unread_replies,
                                         setup, teardown),
-        cmocka_unit_test_setup_teardown(a_socket_that_does_not_block_says_eagain, setup, teardown),
+        cmocka_unit_test_setup_teardown(nonblocking_socket_fails_with_eagain, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

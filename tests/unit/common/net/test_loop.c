@@ -1,4 +1,4 @@
-/* The loop's promises, from many threads. */
+/* The guarantees of the event loop, tested from many threads. */
 #include "common/net/loop.h"
 
 #include <pthread.h>
@@ -21,10 +21,10 @@ struct numbered {
     unsigned number;
 };
 
-/* Touched on the loop's thread only. */
+/* Accessed only on the loop's thread. */
 static unsigned next_number[SENDERS];
 static unsigned out_of_order;
-static unsigned elsewhere;
+static unsigned off_loop;
 
 static void numbered_run(struct loop_task *task)
 {
@@ -32,7 +32,7 @@ static void numbered_run(struct loop_task *task)
 
     out_of_order += next_number[numbered->sender] != numbered->number;
     next_number[numbered->sender] = numbered->number + 1;
-    elsewhere += !loop_is_current(numbered->loop);
+    off_loop += !loop_is_current(numbered->loop);
     free(numbered);
 }
 
@@ -69,7 +69,7 @@ static void tasks_of_each_sender_run_once_in_order_on_the_loop(void **state)
 
     (void)state;
     memset(next_number, 0, sizeof(next_number));
-    out_of_order = elsewhere = 0;
+    out_of_order = off_loop = 0;
     assert_int_equal(loop_start("test-loop-with-a-long-name", &loop, &err), ALX_OK);
     assert_false(loop_is_current(loop));
     for (unsigned i = 0; i < SENDERS; i++) {
@@ -79,12 +79,12 @@ static void tasks_of_each_sender_run_once_in_order_on_the_loop(void **state)
     for (unsigned i = 0; i < SENDERS; i++) {
         (void)pthread_join(senders[i].thread, NULL);
     }
-    loop_stop(loop); /* runs what is still queued */
+    loop_stop(loop); /* runs the tasks that are still queued */
     for (unsigned i = 0; i < SENDERS; i++) {
         assert_int_equal(next_number[i], TASKS);
     }
     assert_int_equal(out_of_order, 0);
-    assert_int_equal(elsewhere, 0);
+    assert_int_equal(off_loop, 0);
 }
 
 struct chain {
@@ -189,7 +189,7 @@ static void stop_waits_for_the_users_handles(void **state)
     loop_stop(NULL);
 }
 
-static void errors_of_libuv_become_codes_with_a_sentence(void **state)
+static void libuv_errors_map_to_codes_and_messages(void **state)
 {
     struct alx_error err;
 
@@ -214,7 +214,7 @@ int main(void)
         cmocka_unit_test(a_task_may_post_itself_again_also_while_stopping),
         cmocka_unit_test(run_sync_returns_after_the_task_ran),
         cmocka_unit_test(stop_waits_for_the_users_handles),
-        cmocka_unit_test(errors_of_libuv_become_codes_with_a_sentence),
+        cmocka_unit_test(libuv_errors_map_to_codes_and_messages),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -84,7 +84,7 @@ static int connect_to_server(void)
     return fd;
 }
 
-/* Everything until the server closes. */
+/* Read until the server closes the connection. */
 static void receive_all(int fd, struct buf *out)
 {
     struct pollfd readable = {.fd = fd, .events = POLLIN};
@@ -102,8 +102,8 @@ static void receive_all(int fd, struct buf *out)
 
 static const char *more_headers = "";
 
-/* The whole answer to one request, headers included. */
-static const char *ask(const char *method, const char *target, struct buf *out)
+/* Send one request and return the whole response, including headers. */
+static const char *send_request(const char *method, const char *target, struct buf *out)
 {
     char request[8192];
     int fd = connect_to_server();
@@ -121,7 +121,7 @@ static const char *ask(const char *method, const char *target, struct buf *out)
 static void expect(const char *method, const char *target, int status, const char *word)
 {
     struct buf out = {0};
-    const char *text = ask(method, target, &out);
+    const char *text = send_request(method, target, &out);
     char line[32];
 
     (void)snprintf(line, sizeof(line), "HTTP/1.1 %d ", status);
@@ -149,7 +149,7 @@ static void routes_get_path_and_decoded_arguments(void **state)
     assert_int_equal(atomic_load(&number_of_calls), 9);
 }
 
-static void paths_are_exact_and_methods_few(void **state)
+static void unknown_paths_and_methods_are_refused(void **state)
 {
     (void)state;
     expect("GET", "/echo/", 404, "no such page");
@@ -170,7 +170,7 @@ static void metrics_come_in_both_forms_with_and_without_the_slash(void **state)
     expect("GET", "/api/v1/health", 200, "{\"status\":\"ok\"}");
 }
 
-static void the_log_level_is_told_and_changed(void **state)
+static void log_level_can_be_read_and_changed(void **state)
 {
     enum log_level before = log_get_level();
 
@@ -187,7 +187,7 @@ static void the_log_level_is_told_and_changed(void **state)
     log_set_level(before);
 }
 
-static void the_log_level_is_where_alluxio_has_it(void **state)
+static void log_level_is_served_at_the_alluxio_paths(void **state)
 {
     enum log_level before = log_get_level();
 
@@ -203,7 +203,7 @@ static void the_log_level_is_where_alluxio_has_it(void **state)
     log_set_level(before);
 }
 
-static void put(const char *path, const char *text)
+static void write_file(const char *path, const char *text)
 {
     FILE *file = fopen(path, "w");
 
@@ -223,7 +223,7 @@ static void try_level(const char *authorization, int status, const char *word)
 
 #define BASIC(base64) "Authorization: Basic " base64 "\r\n"
 
-static void with_a_password_only_who_knows_it_changes_the_level(void **state)
+static void changing_the_log_level_requires_the_password(void **state)
 {
     static char path[] = "/tmp/alluxd-password-XXXXXX"; /* borrowed until the server stops */
     enum log_level before = log_get_level();
@@ -232,7 +232,7 @@ static void with_a_password_only_who_knows_it_changes_the_level(void **state)
     assert_int_equal(close(mkstemp(path)), 0);
     web_set_password_file(path);
     try_level(BASIC("YTo="), 403, "sign-in is disabled"); /* a: */
-    put(path, "se:same\r\nsecond line\n");
+    write_file(path, "se:same\r\nsecond line\n");
     try_level("", 401, "WWW-Authenticate: Basic ");
     try_level(BASIC("YTo="), 401, "needs the password");
     try_level(BASIC("YTpzZTpzYW0="), 401, "");     /* a:se:sam */
@@ -242,7 +242,7 @@ static void with_a_password_only_who_knows_it_changes_the_level(void **state)
     try_level(BASIC("YTpzZTpzYW1l"), 200, "ERROR"); /* a:se:same */
     expect("POST", "/logLevel", 200, "ERROR");
     expect("GET", "/metrics/prometheus/", 200, "");
-    put(path, "another");
+    write_file(path, "another");
     try_level(BASIC("YTpzZTpzYW1l"), 401, "");
     assert_int_equal(unlink(path), 0);
     try_level(BASIC("YTpzZTpzYW1l"), 403, "sign-in is disabled");
@@ -250,7 +250,7 @@ static void with_a_password_only_who_knows_it_changes_the_level(void **state)
     log_set_level(before);
 }
 
-static void a_password_is_not_cut_at_its_limit(void **state)
+static void overlong_password_is_refused_not_truncated(void **state)
 {
     char path[] = "/tmp/alluxd-password-XXXXXX", text[LIMIT_PASSWORD_BYTES + 2] = {0};
     struct password password;
@@ -258,17 +258,17 @@ static void a_password_is_not_cut_at_its_limit(void **state)
 
     (void)state;
     assert_int_equal(close(mkstemp(path)), 0);
-    put(path, memset(text, 'x', LIMIT_PASSWORD_BYTES));
+    write_file(path, memset(text, 'x', LIMIT_PASSWORD_BYTES));
     assert_int_equal(password_read(path, &password, &err), ALX_OK);
     assert_true(password_matches(&password, text));
     text[LIMIT_PASSWORD_BYTES] = 'x';
     assert_false(password_matches(&password, text));
-    put(path, text);
+    write_file(path, text);
     assert_int_equal(password_read(path, &password, &err), ALX_INVALID_ARGUMENT);
     assert_int_equal(unlink(path), 0);
 }
 
-static void pages_of_other_sites_change_nothing(void **state)
+static void cross_origin_posts_are_refused(void **state)
 {
     (void)state;
     more_headers = "Origin: http://evil.example\r\n";
@@ -281,7 +281,7 @@ static void pages_of_other_sites_change_nothing(void **state)
     more_headers = "";
 }
 
-/* The first handler waits until the second has run. */
+/* Block the first request until the second has been handled. */
 static int serve_pair(void *context, const struct web_request *request, struct web_response *answer)
 {
     sem_t *second = context;
@@ -294,7 +294,7 @@ static int serve_pair(void *context, const struct web_request *request, struct w
     return buf_append_text(&answer->body, "done") ? 200 : 500;
 }
 
-static void a_slow_answer_holds_up_no_other(void **state)
+static void slow_handler_does_not_block_others(void **state)
 {
     static const char slow[] = "GET /pair HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
     struct buf out = {0};
@@ -309,10 +309,10 @@ static void a_slow_answer_holds_up_no_other(void **state)
     buf_deinit(&out);
 }
 
-static void a_head_has_no_body(void **state)
+static void head_response_has_no_body(void **state)
 {
     struct buf out = {0};
-    const char *text = ask("HEAD", "/echo", &out);
+    const char *text = send_request("HEAD", "/echo", &out);
 
     (void)state;
     assert_memory_equal(text, "HTTP/1.1 200 ", 13);
@@ -340,7 +340,7 @@ static void one_connection_serves_many_requests(void **state)
     buf_deinit(&out);
 }
 
-static void what_is_no_request_or_too_large_ends_the_connection_only(void **state)
+static void malformed_or_oversized_request_closes_only_its_connection(void **state)
 {
     static const char upload[] =
         "POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 10000000\r\n\r\n";
@@ -351,7 +351,7 @@ static void what_is_no_request_or_too_large_ends_the_connection_only(void **stat
     (void)state;
     assert_non_null(big);
     memset(big, 'x', 100000);
-    (void)send(fd, big, 100000, MSG_NOSIGNAL); /* may be cut off: that is the point */
+    (void)send(fd, big, 100000, MSG_NOSIGNAL); /* the server may close the connection early */
     shutdown(fd, SHUT_WR);
     receive_all(fd, &out);
     (void)close(fd);
@@ -368,7 +368,7 @@ static void what_is_no_request_or_too_large_ends_the_connection_only(void **stat
     expect("GET", "/echo", 200, "path=/echo");
 }
 
-static void a_port_in_use_is_named(void **state)
+static void error_names_the_port_in_use(void **state)
 {
     struct web_server *second = NULL;
     struct alx_error err;
@@ -404,18 +404,18 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(routes_get_path_and_decoded_arguments),
-        cmocka_unit_test(paths_are_exact_and_methods_few),
+        cmocka_unit_test(unknown_paths_and_methods_are_refused),
         cmocka_unit_test(metrics_come_in_both_forms_with_and_without_the_slash),
-        cmocka_unit_test(the_log_level_is_told_and_changed),
-        cmocka_unit_test(the_log_level_is_where_alluxio_has_it),
-        cmocka_unit_test(with_a_password_only_who_knows_it_changes_the_level),
-        cmocka_unit_test(a_password_is_not_cut_at_its_limit),
-        cmocka_unit_test(pages_of_other_sites_change_nothing),
-        cmocka_unit_test(a_slow_answer_holds_up_no_other),
-        cmocka_unit_test(a_head_has_no_body),
+        cmocka_unit_test(log_level_can_be_read_and_changed),
+        cmocka_unit_test(log_level_is_served_at_the_alluxio_paths),
+        cmocka_unit_test(changing_the_log_level_requires_the_password),
+        cmocka_unit_test(overlong_password_is_refused_not_truncated),
+        cmocka_unit_test(cross_origin_posts_are_refused),
+        cmocka_unit_test(slow_handler_does_not_block_others),
+        cmocka_unit_test(head_response_has_no_body),
         cmocka_unit_test(one_connection_serves_many_requests),
-        cmocka_unit_test(what_is_no_request_or_too_large_ends_the_connection_only),
-        cmocka_unit_test(a_port_in_use_is_named),
+        cmocka_unit_test(malformed_or_oversized_request_closes_only_its_connection),
+        cmocka_unit_test(error_names_the_port_in_use),
         cmocka_unit_test(stopping_frees_the_port),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);

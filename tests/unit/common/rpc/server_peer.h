@@ -1,5 +1,5 @@
-/* A client for the tests of the server: nghttp2 over a blocking socket, one thread, one connection.
- * It can do what no well-behaved client does: raw bytes, half messages, silence. */
+/* A client for the server tests: nghttp2 over a blocking socket, with one thread and one
+ * connection. It can misbehave by sending raw bytes or partial messages, or by going silent. */
 #ifndef ALX_TESTS_UNIT_RPC_SERVER_PEER_H
 #define ALX_TESTS_UNIT_RPC_SERVER_PEER_H
 
@@ -24,12 +24,12 @@
 #include "common/rpc/server/server.h"
 
 #define PEER_CALLS_MAX 512u
-#define PEER_WAIT_MS 20000u /* a deadline for conditions, never waited for when all is well */
+#define PEER_WAIT_MS 20000u /* timeout for conditions; only failing tests reach it */
 
 struct peer_call {
     int32_t stream_id;
     int http_status;
-    int grpc_status; /* -1: none came */
+    int grpc_status; /* -1 if none was received */
     char grpc_message[512];
     struct buf data; /* with its gRPC prefixes */
     uint32_t h2_error;
@@ -157,7 +157,7 @@ static inline int peer_connect_unix(const char *path)
     return fd;
 }
 
-/* Takes @fd. Sends nothing yet. @auto_ping: answer pings. */
+/* Create a peer that owns @fd. Sends nothing yet. It acknowledges pings if @auto_ping is set. */
 static inline struct peer *peer_new_options(int fd, bool auto_ping, uint32_t window_bytes)
 {
     struct peer *peer = calloc(1, sizeof(*peer));
@@ -208,7 +208,7 @@ static inline void peer_send(struct peer *peer)
     }
 }
 
-/* Send what there is, then read what comes within @wait_ms (0: only what is there). */
+/* Send pending output, then read once, waiting up to @wait_ms (0: do not block). */
 static inline void peer_turn(struct peer *peer, int wait_ms)
 {
     struct pollfd poll_fd = {.fd = peer->fd, .events = POLLIN};
@@ -230,13 +230,13 @@ static inline void peer_turn(struct peer *peer, int wait_ms)
     peer_send(peer);
 }
 
-/* Wait for @condition under a deadline. */
+/* Drive the connection until @condition holds. Fail after PEER_WAIT_MS. */
 #define PEER_WAIT(peer, condition)                                                                 \
     do {                                                                                           \
         uint64_t peer_until_ms = clock_mono_ms(clock_real()) + PEER_WAIT_MS;                       \
         while (!(condition)) {                                                                     \
             if (clock_mono_ms(clock_real()) > peer_until_ms) {                                     \
-                fail_msg("waited in vain for %s", #condition);                                     \
+                fail_msg("timed out waiting for %s", #condition);                                  \
             }                                                                                      \
             peer_turn((peer), 10);                                                                 \
         }                                                                                          \
@@ -274,8 +274,8 @@ static inline nghttp2_nv peer_nv(const char *name, const char *value)
                         .valuelen = strlen(value)};
 }
 
-/* Headers only; name and value pairs in @more (NULL-terminated, may be NULL) replace or follow the
- * usual ones. */
+/* Start a call by submitting only its headers. The name and value pairs in @more (NULL-terminated,
+ * may be NULL) replace or extend the default headers. */
 static inline struct peer_call *peer_start(struct peer *peer, const char *path,
                                            const char *const *more)
 {
@@ -318,7 +318,7 @@ static inline void peer_body(struct peer *peer, struct peer_call *call, const vo
 {
     assert_true(buf_append(&call->body, bytes, length));
     call->body_ends = ends;
-    /* Fails when it was not deferred: then it is read anyway. */
+    /* Fails if the stream was not deferred, in which case nghttp2 reads the body anyway. */
     (void)nghttp2_session_resume_data(peer->session, call->stream_id);
 }
 
@@ -332,7 +332,7 @@ static inline void peer_message(struct peer *peer, struct peer_call *call, const
     peer_body(peer, call, bytes, length, ends);
 }
 
-/* A whole unary call, started. */
+/* Submit a complete unary request. */
 static inline struct peer_call *peer_unary(struct peer *peer, const char *path, const char *text)
 {
     struct peer_call *call = peer_start(peer, path, NULL);

@@ -1,4 +1,4 @@
-/* Message framing and the small texts of gRPC headers. */
+/* Message framing and the encoding of gRPC header values. */
 #include "common/rpc/frame.h"
 
 #include <setjmp.h>
@@ -17,8 +17,8 @@ static size_t put_message(uint8_t *out, const char *text)
     return RPC_PREFIX_BYTES + strlen(text);
 }
 
-/* Feed @bytes in two pieces, cut at @cut, and expect the messages "first", "", "third". */
-static void feed_cut(const uint8_t *bytes, size_t length, size_t cut)
+/* Feed @bytes in two pieces, split at @split, and expect the messages "first", "", "third". */
+static void feed_split(const uint8_t *bytes, size_t length, size_t split)
 {
     static const char *const expected[] = {"first", "", "third"};
     struct rpc_reader reader = {.max_bytes = 5};
@@ -26,8 +26,8 @@ static void feed_cut(const uint8_t *bytes, size_t length, size_t cut)
     struct alx_error err;
 
     for (int piece = 0; piece < 2; piece++) {
-        const uint8_t *data = piece == 0 ? bytes : bytes + cut;
-        size_t left = piece == 0 ? cut : length - cut;
+        const uint8_t *data = piece == 0 ? bytes : bytes + split;
+        size_t left = piece == 0 ? split : length - split;
 
         while (left > 0) {
             struct rpc_bytes message;
@@ -48,7 +48,7 @@ static void feed_cut(const uint8_t *bytes, size_t length, size_t cut)
     rpc_reader_deinit(&reader);
 }
 
-static void messages_cut_at_every_byte_are_put_together(void **state)
+static void messages_split_at_any_byte_are_reassembled(void **state)
 {
     uint8_t bytes[64];
     size_t length = 0;
@@ -57,12 +57,13 @@ static void messages_cut_at_every_byte_are_put_together(void **state)
     length += put_message(bytes + length, "first");
     length += put_message(bytes + length, "");
     length += put_message(bytes + length, "third");
-    for (size_t cut = 0; cut <= length; cut++) {
-        feed_cut(bytes, length, cut);
+    for (size_t split = 0; split <= length; split++) {
+        feed_split(bytes, length, split);
     }
 }
 
-/* What a fresh reader with limit @max says to @bytes; out_capacity: the memory it took for them. */
+/* Feed @bytes to a new reader with limit @max. Set @out_capacity to the memory that it
+ * allocated. */
 static enum alx_code feed(const char *bytes, size_t length, size_t max, size_t *out_capacity)
 {
     struct rpc_reader reader = {.max_bytes = max};
@@ -98,7 +99,7 @@ static void a_compressed_or_unknown_flag_is_refused(void **state)
     assert_int_equal(feed("\2\0\0\0\0", 5, 256, &capacity), ALX_INTERNAL);
 }
 
-static void memory_grows_with_what_came_not_with_what_was_promised(void **state)
+static void memory_grows_with_received_not_announced_bytes(void **state)
 {
     size_t capacity;
 
@@ -117,10 +118,10 @@ static void status_texts_survive_encoding(void **state)
     assert_string_equal(encoded, "a b%25%0A%C3%A4~");
     assert_int_equal(rpc_percent_decode(encoded, length, decoded, sizeof(decoded)), 8);
     assert_string_equal(decoded, "a b%\n\xc3\xa4~");
-    /* Cut where a character of two bytes would be split. */
+    /* Truncation does not split a two-byte character. */
     assert_int_equal(rpc_percent_encode("ab\xc3\xa4", 3, encoded), 2);
     assert_string_equal(encoded, "ab");
-    /* What is no escape stays. */
+    /* Invalid escapes are kept as they are. */
     assert_int_equal(rpc_percent_decode("%zz%4", 5, decoded, sizeof(decoded)), 5);
     assert_string_equal(decoded, "%zz%4");
     assert_int_equal(rpc_percent_decode("abcdef", 6, decoded, 4), 3);
@@ -166,7 +167,7 @@ static void timeouts_are_read_in_every_unit(void **state)
     assert_true(timeout_of(text, &ms));
 }
 
-static void numbers_of_http_and_http2_become_codes(void **state)
+static void grpc_http_and_http2_statuses_map_to_codes(void **state)
 {
     (void)state;
     assert_int_equal(rpc_code_parse("0", 1), ALX_OK);
@@ -187,7 +188,7 @@ static void numbers_of_http_and_http2_become_codes(void **state)
     assert_int_equal(rpc_code_from_h2(1), ALX_INTERNAL);
 }
 
-static void content_types_of_grpc_are_known(void **state)
+static void grpc_content_types_are_recognised(void **state)
 {
     (void)state;
     assert_true(rpc_content_type_is_grpc("application/grpc", 16));
@@ -197,7 +198,7 @@ static void content_types_of_grpc_are_known(void **state)
     assert_false(rpc_content_type_is_grpc("", 0));
 }
 
-static void errnos_of_a_file_system_travel_and_no_others(void **state)
+static void only_file_system_errnos_are_transmitted(void **state)
 {
     const char *junk[] = {"", "-1", "1x", "9999", "11", "104", " 18"};
     char text[RPC_ERRNO_TEXT_BYTES];
@@ -206,7 +207,7 @@ static void errnos_of_a_file_system_travel_and_no_others(void **state)
 
     (void)state;
     assert_int_equal(rpc_errno_parse(text, bytes), EXDEV);
-    err.posix = EINVAL; /* what the code says anyway */
+    err.posix = EINVAL; /* already implied by the code */
     assert_int_equal(rpc_errno_print(&err, text), 0);
     err.posix = ECONNRESET;
     assert_int_equal(rpc_errno_print(&err, text), 0);
@@ -231,15 +232,15 @@ static void errnos_of_a_file_system_travel_and_no_others(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(messages_cut_at_every_byte_are_put_together),
+        cmocka_unit_test(messages_split_at_any_byte_are_reassembled),
         cmocka_unit_test(a_message_over_the_limit_is_refused_before_its_bytes_come),
         cmocka_unit_test(a_compressed_or_unknown_flag_is_refused),
-        cmocka_unit_test(memory_grows_with_what_came_not_with_what_was_promised),
+        cmocka_unit_test(memory_grows_with_received_not_announced_bytes),
         cmocka_unit_test(status_texts_survive_encoding),
         cmocka_unit_test(timeouts_are_read_in_every_unit),
-        cmocka_unit_test(numbers_of_http_and_http2_become_codes),
-        cmocka_unit_test(content_types_of_grpc_are_known),
-        cmocka_unit_test(errnos_of_a_file_system_travel_and_no_others),
+        cmocka_unit_test(grpc_http_and_http2_statuses_map_to_codes),
+        cmocka_unit_test(grpc_content_types_are_recognised),
+        cmocka_unit_test(only_file_system_errnos_are_transmitted),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

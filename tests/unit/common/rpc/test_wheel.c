@@ -1,4 +1,4 @@
-/* The timer wheel, against what each timer was set to. */
+/* The timer wheel: firing times are checked against due times. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,7 +14,7 @@
 
 struct timer {
     struct wheel_timer timer;
-    struct wheel_timer *removes; /* another one */
+    struct wheel_timer *removes; /* another timer to remove on firing, or NULL */
     uint64_t fired_ms;
     unsigned fired;
 };
@@ -32,7 +32,7 @@ static void fire(struct wheel_timer *wheel_timer)
     }
 }
 
-/* Timers over several turns of the wheel, driven only when it asks to be. */
+/* The timers span several revolutions. The wheel advances only at the times that it requests. */
 static void timers_fire_once_and_no_more_than_a_tick_late(void **state)
 {
     static struct timer timers[TIMERS];
@@ -111,7 +111,7 @@ static void a_firing_timer_may_remove_one_that_is_due_as_well(void **state)
     free(wheel);
 }
 
-static void a_sleep_of_many_turns_loses_no_timer(void **state)
+static void sleeping_for_many_revolutions_loses_no_timer(void **state)
 {
     struct wheel *wheel = malloc(sizeof(*wheel));
     struct timer timers[20] = {0};
@@ -139,7 +139,7 @@ int main(void)
         cmocka_unit_test(timers_fire_once_and_no_more_than_a_tick_late),
         cmocka_unit_test(a_timer_that_was_removed_or_moved_does_not_fire_at_the_old_time),
         cmocka_unit_test(a_firing_timer_may_remove_one_that_is_due_as_well),
-        cmocka_unit_test(a_sleep_of_many_turns_loses_no_timer),
+        cmocka_unit_test(sleeping_for_many_revolutions_loses_no_timer),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

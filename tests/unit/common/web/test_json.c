@@ -18,7 +18,7 @@ static void expect(json_t *text, const char *wanted)
 
 #define BAD "\xef\xbf\xbd"
 
-static void every_byte_becomes_text(void **state)
+static void invalid_utf8_is_replaced(void **state)
 {
     (void)state;
     expect(web_text(NULL), "");
@@ -26,17 +26,17 @@ static void every_byte_becomes_text(void **state)
     expect(web_text("\xc3\xa9 \xe2\x82\xac \xf0\x9f\x98\x80"),
            "\xc3\xa9 \xe2\x82\xac \xf0\x9f\x98\x80");
     expect(web_text("\xff"), BAD);
-    expect(web_text("a\xe2\x82"), "a" BAD BAD);            /* cut */
-    expect(web_text("\xc0\xaf"), BAD BAD);                 /* "/" in two bytes */
-    expect(web_text("\xed\xa0\x80"), BAD BAD BAD);         /* half of a pair */
-    expect(web_text("\xf4\x90\x80\x80"), BAD BAD BAD BAD); /* beyond the last */
+    expect(web_text("a\xe2\x82"), "a" BAD BAD);            /* truncated */
+    expect(web_text("\xc0\xaf"), BAD BAD);                 /* overlong "/" */
+    expect(web_text("\xed\xa0\x80"), BAD BAD BAD);         /* lone surrogate */
+    expect(web_text("\xf4\x90\x80\x80"), BAD BAD BAD BAD); /* above U+10FFFF */
     expect(web_text("\xe0\x80\x80"), BAD BAD BAD);
     expect(web_text("\xf0\x80\x80\x80x"), BAD BAD BAD BAD "x");
     json_t *zero = web_bytes("a\0b", 3);
 
     assert_int_equal(json_string_length(zero), 3);
     json_decref(zero);
-    for (int first = 1; first < 256; first++) { /* whatever comes, jansson takes it */
+    for (int first = 1; first < 256; first++) { /* jansson must accept every result */
         for (int second = 1; second < 256; second++) {
             char text[] = {(char)first, (char)second, '\x80', '\0'};
             json_t *made = web_text(text);
@@ -47,14 +47,14 @@ static void every_byte_becomes_text(void **state)
     }
 }
 
-static void a_path_finds_its_way_back(void **state)
+static void paths_are_percent_encoded(void **state)
 {
     (void)state;
     expect(web_url_text("/a b/\xff&c=d#e%20"), "/a%20b/%FF%26c%3Dd%23e%2520");
     expect(web_url_text(""), "");
 }
 
-static void percents_stay_in_their_bounds(void **state)
+static void percentages_are_clamped(void **state)
 {
     (void)state;
     assert_int_equal(web_percent(1, 2), 50);
@@ -64,7 +64,7 @@ static void percents_stay_in_their_bounds(void **state)
     assert_int_equal(web_percent(INT64_MAX, INT64_MAX), 100);
 }
 
-static void an_answer_may_be_a_single_value(void **state)
+static void response_may_be_a_scalar(void **state)
 {
     struct web_response answer = {0};
 
@@ -80,10 +80,10 @@ static void an_answer_may_be_a_single_value(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_byte_becomes_text),
-        cmocka_unit_test(a_path_finds_its_way_back),
-        cmocka_unit_test(percents_stay_in_their_bounds),
-        cmocka_unit_test(an_answer_may_be_a_single_value),
+        cmocka_unit_test(invalid_utf8_is_replaced),
+        cmocka_unit_test(paths_are_percent_encoded),
+        cmocka_unit_test(percentages_are_clamped),
+        cmocka_unit_test(response_may_be_a_scalar),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

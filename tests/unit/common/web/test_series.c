@@ -31,7 +31,7 @@ static double newest(struct web_series *series, size_t line, size_t *out_count)
     return value;
 }
 
-static void totals_are_shown_by_the_second_and_the_oldest_points_go(void **state)
+static void totals_become_rates_and_old_points_are_dropped(void **state)
 {
     struct sim_clock clock;
     struct web_series_options options = {
@@ -51,7 +51,7 @@ static void totals_are_shown_by_the_second_and_the_oldest_points_go(void **state
     sim_clock_init(&clock, 1000000);
     atomic_store(&level, 50);
     assert_int_equal(web_series_start(&options, &series, &err), ALX_OK);
-    web_series_read(series); /* its own thread does so, too, and sleeps for an hour then */
+    web_series_read(series); /* the series thread also samples once, then sleeps for an hour */
     while (count < 2) {
         (void)newest(series, 0, &count);
     }
@@ -61,12 +61,12 @@ static void totals_are_shown_by_the_second_and_the_oldest_points_go(void **state
     assert_true(newest(series, 0, &count) == 1500);
     assert_true(newest(series, 1, &count) == 50);
     sim_clock_advance_ms(&clock, 2000);
-    atomic_store(&total, 10); /* it was cleared */
+    atomic_store(&total, 10); /* the counter was reset */
     web_series_read(series);
     assert_true(newest(series, 0, &count) == 0);
     for (unsigned i = 0; i < WEB_SERIES_POINTS; i++) {
         sim_clock_advance_ms(&clock, 5000);
-        atomic_fetch_add(&total, i % 2 == 0 ? 1000 : 0); /* a report each 10 s */
+        atomic_fetch_add(&total, i % 2 == 0 ? 1000 : 0); /* one report every 10 s */
         web_series_read(series);
         assert_true(i < 6 || newest(series, 2, &count) == 100);
     }
@@ -79,7 +79,7 @@ static void totals_are_shown_by_the_second_and_the_oldest_points_go(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(totals_are_shown_by_the_second_and_the_oldest_points_go),
+        cmocka_unit_test(totals_become_rates_and_old_points_are_dropped),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

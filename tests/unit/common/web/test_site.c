@@ -52,7 +52,7 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* The whole answer, headers included; the caller's. */
+/* Return the whole response, including headers. The caller frees it. */
 static char *get(const char *target)
 {
     struct sockaddr_in address = {.sin_family = AF_INET,
@@ -73,7 +73,7 @@ static char *get(const char *target)
     return (char *)out.data;
 }
 
-/* With a status and a piece of text; NULL: without @absent. */
+/* Assert that the response has @status and contains @text but not @absent (which may be NULL). */
 static void expect(const char *target, int status, const char *text, const char *absent)
 {
     char line[32], *answer = get(target);
@@ -86,7 +86,7 @@ static void expect(const char *target, int status, const char *text, const char 
     free(answer);
 }
 
-static void the_pages_load_nothing_from_elsewhere(void **state)
+static void pages_load_no_external_resources(void **state)
 {
     static const char *const files[] = {"/", "/index.html", "/app.js", "/style.css", "/icon.svg"};
 
@@ -99,15 +99,15 @@ static void the_pages_load_nothing_from_elsewhere(void **state)
     }
 }
 
-/* Names of files can be markup: only what makes text nodes may put them into the page. */
-static void the_pages_make_no_markup_of_text(void **state)
+/* File names may contain markup, so the page must insert them only as text nodes. */
+static void pages_do_not_interpret_text_as_markup(void **state)
 {
-    static const char *const ways[] = {"innerHTML",      "outerHTML", "insertAdjacentHTML",
-                                       "document.write", "eval(",     "srcdoc"};
+    static const char *const unsafe_apis[] = {"innerHTML",      "outerHTML", "insertAdjacentHTML",
+                                              "document.write", "eval(",     "srcdoc"};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
-        expect("/app.js", 200, "createElement", ways[i]);
+    for (size_t i = 0; i < sizeof(unsafe_apis) / sizeof(unsafe_apis[0]); i++) {
+        expect("/app.js", 200, "createElement", unsafe_apis[i]);
     }
 }
 
@@ -120,7 +120,7 @@ static void settings_are_shown_and_secrets_are_not(void **state)
     expect("/api/config", 200, "\"left\":\"s3a.secretKey\",\"middle\":\"******\"", NULL);
 }
 
-static void the_log_comes_in_pieces(void **state)
+static void log_is_served_in_ranges(void **state)
 {
     (void)state;
     LOG_INFO("event=one text=\"a\xff\"");
@@ -135,7 +135,7 @@ static void the_log_comes_in_pieces(void **state)
     expect("/api/logs?path=master.log&offset=-5", 400, "offset must be", NULL);
 }
 
-static void what_is_off_says_so(void **state)
+static void disabled_pages_name_their_property(void **state)
 {
     (void)state;
     set(CONF_ALLUXIO_WEB_UI_ENABLED, "false");
@@ -146,7 +146,7 @@ static void what_is_off_says_so(void **state)
     expect("/api/logs?path=master.log", 403, "alluxio.web.file.info.enabled=false", "event=");
 }
 
-static void counters_are_found_by_the_beginning_of_their_names(void **state)
+static void counters_are_found_by_prefix(void **state)
 {
     json_t *found;
 
@@ -163,12 +163,12 @@ static void counters_are_found_by_the_beginning_of_their_names(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_pages_load_nothing_from_elsewhere),
-        cmocka_unit_test(the_pages_make_no_markup_of_text),
+        cmocka_unit_test(pages_load_no_external_resources),
+        cmocka_unit_test(pages_do_not_interpret_text_as_markup),
         cmocka_unit_test(settings_are_shown_and_secrets_are_not),
-        cmocka_unit_test(the_log_comes_in_pieces),
-        cmocka_unit_test(what_is_off_says_so),
-        cmocka_unit_test(counters_are_found_by_the_beginning_of_their_names),
+        cmocka_unit_test(log_is_served_in_ranges),
+        cmocka_unit_test(disabled_pages_name_their_property),
+        cmocka_unit_test(counters_are_found_by_prefix),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

@@ -1,5 +1,5 @@
-/* The client and the server of src/common/rpc against each other, in one process: lifetimes,
- * threads, and the promise that every call ends exactly once. */
+/* The RPC client against the RPC server in one process: lifetimes, threads, and the guarantee that
+ * every call completes exactly once. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -33,8 +33,8 @@
 #define HELD_MAX 64u
 #define BULK_BYTES (300u << 10)
 
-/* libuv closes a loop's own descriptors by a plain system call that ThreadSanitizer does not see;
- * it then takes the next socket of that number, on another thread, for a race. */
+/* libuv closes a loop's descriptors with a raw system call that ThreadSanitizer does not see. When
+ * another thread reuses the number, ThreadSanitizer reports a false race. */
 const char *__tsan_default_suppressions(void);
 const char *__tsan_default_suppressions(void)
 {
@@ -65,7 +65,7 @@ static void user(void *service, struct rpc_call *call, struct rpc_bytes request)
     rpc_call_reply_bytes(call, (struct rpc_bytes){(const uint8_t *)name, strlen(name)});
 }
 
-/* For which request the handler works. */
+/* Reply with the request id that the handler runs under. */
 static void traced(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
     char digits[TRACE_DIGITS];
@@ -133,10 +133,10 @@ static void finish(void *service, struct rpc_call *call)
     rpc_call_finish(call);
 }
 
-/* Ten messages with field 1, BULK_BYTES each. */
+/* Send ten messages, each with BULK_BYTES in field 1. */
 static void bulk_half_close(void *service, struct rpc_call *call)
 {
-    size_t head = 4; /* tag, and a length of three bytes */
+    size_t head = 4; /* the tag and a three-byte length */
     uint8_t *message = malloc(head + BULK_BYTES);
 
     (void)service;
@@ -179,9 +179,10 @@ struct fixture {
     int port_fd;
 };
 
-/* A server that is started again finds its port free: this socket keeps it from all that ask for any
- * port, but not from the server, since both allow reuse and this one does not listen. */
-static void keep_port(struct fixture *fixture)
+/* Reserve a port across server restarts. The bound socket keeps the port from being assigned as an
+ * ephemeral one. The server can still bind it, because both set SO_REUSEADDR and this socket does
+ * not listen. */
+static void reserve_port(struct fixture *fixture)
 {
     struct sockaddr_in address = {.sin_family = AF_INET};
     socklen_t length = sizeof(address);
@@ -241,7 +242,7 @@ static int setup(void **state)
                               CONF_SOURCE_RUNTIME, &err),
                      ALX_OK);
     assert_int_equal(rpc_auth_new(fixture->conf, &fixture->auth, &err), ALX_OK);
-    keep_port(fixture);
+    reserve_port(fixture);
     start_server(fixture);
     assert_int_equal(rpc_client_new(fixture->conf, 2, &fixture->client, &err), ALX_OK);
     fixture->channel = new_channel(fixture, RPC_GROUP_RPC);
@@ -269,7 +270,7 @@ static uint64_t now_ms(void)
 {
     struct timespec now;
 
-    (void)clock_gettime(CLOCK_MONOTONIC, &now); /* always there */
+    (void)clock_gettime(CLOCK_MONOTONIC, &now); /* cannot fail */
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
@@ -330,17 +331,17 @@ static enum alx_code call_wait(struct call *call)
     return call->request.error.code;
 }
 
-/* Of a channel that its caller works: all on one thread. */
-struct by_hand {
+/* A call on a caller-driven channel. Only one thread accesses it. */
+struct driven_call {
     struct rpc_request request;
-    void *reply; /* NULL: not wanted */
+    void *reply; /* NULL to discard the reply */
     size_t *reply_bytes;
     bool done;
 };
 
-static void worked(struct rpc_request *request)
+static void driven_call_done(struct rpc_request *request)
 {
-    struct by_hand *call = container_of(request, struct by_hand, request);
+    struct driven_call *call = container_of(request, struct driven_call, request);
 
     if (call->reply != NULL && request->error.code == ALX_OK) {
         assert_true(request->reply.length_bytes <= *call->reply_bytes);
@@ -349,7 +350,7 @@ static void worked(struct rpc_request *request)
             memcpy(call->reply, request->reply.data, request->reply.length_bytes);
         }
     }
-    assert_false(call->done); /* once */
+    assert_false(call->done); /* called only once */
     call->done = true;
 }
 
@@ -363,12 +364,12 @@ static void the_server_knows_the_user(void **state)
     assert_string_equal(call.reply, "ann");
 }
 
-static void a_server_works_for_the_request_of_its_client(void **state)
+static void request_id_propagates_to_the_server(void **state)
 {
     struct fixture *fixture = *state;
     struct call call;
 
-    for (unsigned i = 0; i < 3; i++) { /* the first one is sent otherwise */
+    for (unsigned i = 0; i < 3; i++) { /* the first call takes a different send path */
         (void)trace_set_request(UINT64_C(0x123456789abcdef0) + i);
         call_start(fixture->channel, &call, TRACED, "", DEADLINE_MS);
         (void)trace_set_request(0);
@@ -381,14 +382,14 @@ static void a_server_works_for_the_request_of_its_client(void **state)
     assert_string_equal(call.reply, "0000000000000000");
 }
 
-static void cancelled_calls_end_once_whenever_the_cancel_comes(void **state)
+static void cancelled_calls_complete_exactly_once(void **state)
 {
     struct fixture *fixture = *state;
     static struct call calls[200];
 
     for (unsigned round = 0; round < 20; round++) {
         for (unsigned i = 0; i < 200; i++) {
-            /* Every fourth waits at the server; the others race with their answer. */
+            /* The server holds every fourth call. The others race with their reply. */
             call_start(fixture->channel, &calls[i], i % 4 == 0 && i < 4 * HELD_MAX ? HOLD : ECHO,
                        "x", DEADLINE_MS);
             if (i % 3 == 0) {
@@ -425,7 +426,7 @@ static void deadlines_end_calls_that_hang(void **state)
     wait_holding(0);
 }
 
-static void a_stopped_server_ends_all_calls_and_a_new_one_is_found(void **state)
+static void server_stop_fails_all_calls_and_the_client_reconnects(void **state)
 {
     struct fixture *fixture = *state;
     struct call calls[HELD_MAX];
@@ -442,14 +443,14 @@ static void a_stopped_server_ends_all_calls_and_a_new_one_is_found(void **state)
     }
     wait_holding(0);
     start_server(fixture);
-    do { /* the first may still meet the dying connection */
+    do { /* the first call may still use the dying connection */
         call_start(fixture->channel, &after, USER, "", DEADLINE_MS);
     } while (call_wait(&after) == ALX_UNAVAILABLE && ++tries < 3);
     assert_int_equal(after.request.error.code, ALX_OK);
     assert_string_equal(after.reply, "ann");
 }
 
-/* A call that starts the next one from its @done, many times. */
+/* A call that restarts itself from its @done callback many times. */
 struct chain {
     struct rpc_request request;
     struct rpc_channel *channel;
@@ -583,12 +584,12 @@ static void fill_and_receive_do_not_mix_within_a_message(void **state)
     }
     fill.length_bytes = 0;
     assert_int_equal(rpc_stream_fill(stream, &fill, DEADLINE_MS, &err), ALX_OK);
-    assert_int_equal(fill.length_bytes, 0); /* the end */
+    assert_int_equal(fill.length_bytes, 0); /* end of stream */
     rpc_stream_close(stream);
     rpc_channel_close(channel);
 }
 
-static void a_malformed_message_ends_a_stream_for_good(void **state)
+static void malformed_message_fails_a_stream_permanently(void **state)
 {
     struct fixture *fixture = *state;
     struct rpc_channel *channel = new_channel(fixture, RPC_GROUP_STREAMING);
@@ -598,7 +599,7 @@ static void a_malformed_message_ends_a_stream_for_good(void **state)
     struct alx_error first = {0}, again = {0};
     struct rpc_bytes message;
 
-    send_text(stream, "\x0a\x7f"); /* comes back: a field longer than its message */
+    send_text(stream, "\x0a\x7f"); /* echoed back: a field longer than its message */
     send_text(stream, "more");
     assert_int_equal(rpc_stream_fill(stream, &fill, DEADLINE_MS, &first), ALX_INTERNAL);
     for (unsigned i = 0; i < 10; i++) {
@@ -619,7 +620,7 @@ struct worker {
     unsigned seed;
 };
 
-static bool expected(enum alx_code code)
+static bool is_expected_code(enum alx_code code)
 {
     return code == ALX_OK || code == ALX_UNAVAILABLE || code == ALX_CANCELLED ||
            code == ALX_UNAUTHENTICATED || code == ALX_DEADLINE_EXCEEDED;
@@ -670,7 +671,7 @@ static void *worker_main(void *argument)
             code = call_wait(&call);
             assert_true(code != ALX_OK || strcmp(call.reply, "hello") == 0);
         }
-        assert_true(expected(code));
+        assert_true(is_expected_code(code));
         if (rand_r(&worker->seed) % 10 == 0) {
             rpc_channel_close(channel);
             channel = NULL;
@@ -699,17 +700,20 @@ static void threads_channels_streams_and_restarts_all_at_once(void **state)
         assert_int_equal(pthread_join(workers[i].thread, NULL), 0);
     }
     call_start(fixture->channel, &call, ECHO, "x", DEADLINE_MS);
-    assert_int_equal(call_wait(&call), ALX_OK); /* and it serves */
+    assert_int_equal(call_wait(&call), ALX_OK); /* the server still works */
 }
 
-/* --- Channels that their callers work --- */
+/* --- Caller-driven channels --- */
 
-/* The answer's code; ABORTED: there was no such channel. */
-static enum alx_code call_by_hand(struct rpc_channel *channel, const char *path,
-                                  struct rpc_bytes message, void *reply, size_t *reply_bytes)
+/* Make a caller-driven call and return its code, or ABORTED if no channel could be taken. */
+static enum alx_code call_driven(struct rpc_channel *channel, const char *path,
+                                 struct rpc_bytes message, void *reply, size_t *reply_bytes)
 {
-    struct by_hand call = {
-        .request = {.path = path, .message = message, .timeout_ms = DEADLINE_MS, .done = worked},
+    struct driven_call call = {
+        .request = {.path = path,
+                    .message = message,
+                    .timeout_ms = DEADLINE_MS,
+                    .done = driven_call_done},
         .reply = reply,
         .reply_bytes = reply_bytes,
     };
@@ -725,13 +729,14 @@ static enum alx_code call_by_hand(struct rpc_channel *channel, const char *path,
     return call.request.error.code;
 }
 
-/* The loop connects and authenticates; a channel in steady use has connections for its callers. */
+/* Make calls until a caller-driven one succeeds. The loop connects and authenticates, and a channel
+ * in steady use has connections for callers to take. */
 static void warm_up(struct rpc_channel *channel)
 {
     struct rpc_bytes text = {(const uint8_t *)"x", 1};
     uint64_t begin_ms = now_ms();
 
-    while (call_by_hand(channel, ECHO, text, NULL, NULL) != ALX_OK) {
+    while (call_driven(channel, ECHO, text, NULL, NULL) != ALX_OK) {
         struct call call;
 
         assert_true(now_ms() - begin_ms < DEADLINE_MS);
@@ -740,7 +745,7 @@ static void warm_up(struct rpc_channel *channel)
     }
 }
 
-static void calls_by_hand_have_the_user_and_the_whole_answer(void **state)
+static void caller_driven_calls_carry_the_user_and_the_whole_reply(void **state)
 {
     static const size_t sizes[] = {0, 1, 16379, 16380, 100000, 3u << 20};
     struct fixture *fixture = *state;
@@ -749,7 +754,7 @@ static void calls_by_hand_have_the_user_and_the_whole_answer(void **state)
 
     assert_true(sent != NULL && got != NULL);
     warm_up(fixture->channel);
-    assert_int_equal(call_by_hand(fixture->channel, USER, (struct rpc_bytes){0}, got, &bytes),
+    assert_int_equal(call_driven(fixture->channel, USER, (struct rpc_bytes){0}, got, &bytes),
                      ALX_OK);
     assert_int_equal(bytes, 3);
     assert_memory_equal(got, "ann", 3);
@@ -759,23 +764,23 @@ static void calls_by_hand_have_the_user_and_the_whole_answer(void **state)
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
         bytes = 4u << 20;
         assert_int_equal(
-            call_by_hand(fixture->channel, ECHO, (struct rpc_bytes){sent, sizes[i]}, got, &bytes),
+            call_driven(fixture->channel, ECHO, (struct rpc_bytes){sent, sizes[i]}, got, &bytes),
             ALX_OK);
         assert_int_equal(bytes, sizes[i]);
         assert_memory_equal(got, sent, sizes[i]);
     }
     assert_int_equal(
-        call_by_hand(fixture->channel, "/test.Test/Nothing", (struct rpc_bytes){0}, NULL, NULL),
+        call_driven(fixture->channel, "/test.Test/Nothing", (struct rpc_bytes){0}, NULL, NULL),
         ALX_UNIMPLEMENTED);
     free(sent);
     free(got);
 }
 
-static void a_call_by_hand_can_wait_in_pieces_and_be_cancelled(void **state)
+static void caller_driven_call_can_be_polled_and_cancelled(void **state)
 {
     struct fixture *fixture = *state;
-    struct by_hand call = {
-        .request = {.path = HOLD, .timeout_ms = DEADLINE_MS, .done = worked},
+    struct driven_call call = {
+        .request = {.path = HOLD, .timeout_ms = DEADLINE_MS, .done = driven_call_done},
     };
     struct rpc_channel *taken;
 
@@ -797,11 +802,11 @@ static void a_call_by_hand_can_wait_in_pieces_and_be_cancelled(void **state)
     warm_up(fixture->channel);
 }
 
-/* Nothing else than its own limit would end these waits. */
-static void a_wait_by_hand_ends_when_the_thread_was_away_before(void **state)
+/* With no keepalive and no deadline, only their own timeout can end these waits. */
+static void caller_driven_wait_times_out_after_the_thread_slept(void **state)
 {
     struct fixture *fixture = *state;
-    struct by_hand call = {.request = {.path = HOLD, .done = worked}};
+    struct driven_call call = {.request = {.path = HOLD, .done = driven_call_done}};
     struct rpc_channel *taken;
 
     rpc_channel_close(fixture->channel);
@@ -826,14 +831,14 @@ static void a_wait_by_hand_ends_when_the_thread_was_away_before(void **state)
     rpc_channel_give_back(taken);
 }
 
-/* Idle connections, one that waits, and the next call after each kind of end. */
-static void calls_by_hand_survive_a_restart_of_the_server(void **state)
+/* Covers idle connections, a connection with a pending call, and the next call after each. */
+static void caller_driven_calls_survive_a_server_restart(void **state)
 {
     struct fixture *fixture = *state;
 
     for (unsigned round = 0; round < 3; round++) {
-        struct by_hand call = {
-            .request = {.path = HOLD, .timeout_ms = DEADLINE_MS, .done = worked},
+        struct driven_call call = {
+            .request = {.path = HOLD, .timeout_ms = DEADLINE_MS, .done = driven_call_done},
         };
         struct rpc_channel *taken;
 
@@ -841,7 +846,7 @@ static void calls_by_hand_survive_a_restart_of_the_server(void **state)
         taken = rpc_channel_take(fixture->channel);
         assert_non_null(taken);
         rpc_channel_call(taken, &call.request);
-        rpc_channel_work(taken, &call.done, 0); /* sends it */
+        rpc_channel_work(taken, &call.done, 0); /* sends the request */
         while (holding() != 1) {
             rpc_channel_work(taken, &call.done, 1);
         }
@@ -855,7 +860,7 @@ static void calls_by_hand_survive_a_restart_of_the_server(void **state)
     warm_up(fixture->channel);
 }
 
-static void *call_much(void *context)
+static void *call_repeatedly(void *context)
 {
     struct fixture *fixture = context;
 
@@ -863,7 +868,7 @@ static void *call_much(void *context)
         char text[16], reply[16];
         size_t bytes = sizeof(reply);
         size_t length = (size_t)snprintf(text, sizeof(text), "%u", i * 7919u);
-        enum alx_code code = call_by_hand(
+        enum alx_code code = call_driven(
             fixture->channel, ECHO, (struct rpc_bytes){(uint8_t *)text, length}, reply, &bytes);
 
         assert_true(code == ALX_OK || code == ALX_ABORTED || code == ALX_UNAVAILABLE);
@@ -880,14 +885,14 @@ static void *call_much(void *context)
     return NULL;
 }
 
-static void many_threads_call_by_hand_through_restarts(void **state)
+static void concurrent_caller_driven_calls_survive_restarts(void **state)
 {
     struct fixture *fixture = *state;
     pthread_t threads[16]; /* more than there are connections */
 
     warm_up(fixture->channel);
     for (unsigned i = 0; i < 16; i++) {
-        assert_int_equal(pthread_create(&threads[i], NULL, call_much, fixture), 0);
+        assert_int_equal(pthread_create(&threads[i], NULL, call_repeatedly, fixture), 0);
     }
     for (unsigned i = 0; i < 3; i++) {
         stop_server(fixture, i * 20);
@@ -926,20 +931,20 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(the_server_knows_the_user),
-        TEST(a_server_works_for_the_request_of_its_client),
-        TEST(cancelled_calls_end_once_whenever_the_cancel_comes),
+        TEST(request_id_propagates_to_the_server),
+        TEST(cancelled_calls_complete_exactly_once),
         TEST(deadlines_end_calls_that_hang),
-        TEST(a_stopped_server_ends_all_calls_and_a_new_one_is_found),
+        TEST(server_stop_fails_all_calls_and_the_client_reconnects),
         TEST(calls_may_be_started_from_done),
         TEST(streams_may_be_closed_in_every_state),
         TEST(fill_and_receive_do_not_mix_within_a_message),
-        TEST(a_malformed_message_ends_a_stream_for_good),
+        TEST(malformed_message_fails_a_stream_permanently),
         TEST(threads_channels_streams_and_restarts_all_at_once),
-        TEST(calls_by_hand_have_the_user_and_the_whole_answer),
-        TEST(a_call_by_hand_can_wait_in_pieces_and_be_cancelled),
-        TEST(a_wait_by_hand_ends_when_the_thread_was_away_before),
-        TEST(calls_by_hand_survive_a_restart_of_the_server),
-        TEST(many_threads_call_by_hand_through_restarts),
+        TEST(caller_driven_calls_carry_the_user_and_the_whole_reply),
+        TEST(caller_driven_call_can_be_polled_and_cancelled),
+        TEST(caller_driven_wait_times_out_after_the_thread_slept),
+        TEST(caller_driven_calls_survive_a_server_restart),
+        TEST(concurrent_caller_driven_calls_survive_restarts),
         TEST(bad_addresses_are_refused),
     };
 

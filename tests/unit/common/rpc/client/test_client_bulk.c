@@ -1,4 +1,4 @@
-/* The parser that takes one `bytes` field out of a stream of messages. */
+/* The parser that extracts one `bytes` field from a stream of messages. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -43,7 +43,7 @@ static void put_bytes(struct buf *out, uint32_t field, size_t bytes, uint8_t see
     }
 }
 
-/* Messages with the wanted field between others, several times, empty, and not at all. */
+/* Build messages in which the wanted field is between other fields, repeated, empty or absent. */
 static void make_stream(struct buf *stream, struct buf *wanted)
 {
     for (unsigned i = 0; i < 40; i++) {
@@ -77,8 +77,8 @@ static void make_stream(struct buf *stream, struct buf *wanted)
     }
 }
 
-/* Every size of piece, and a sink of every size: always the same bytes. */
-static void the_field_comes_out_whole_however_the_stream_is_cut(void **state)
+/* The output must not depend on the sizes of the input pieces and the sink. */
+static void field_is_extracted_however_the_stream_is_split(void **state)
 {
     struct buf stream = {0};
     struct buf wanted = {0};
@@ -121,7 +121,7 @@ static void the_field_comes_out_whole_however_the_stream_is_cut(void **state)
     buf_deinit(&wanted);
 }
 
-/* As the socket is read: the bytes that may go there directly are put into the sink before. */
+/* Mimic a direct socket read, which stores bytes in the sink before the parser sees them. */
 static void bytes_may_be_in_the_sink_already(void **state)
 {
     struct buf stream = {0};
@@ -157,8 +157,8 @@ static void bytes_may_be_in_the_sink_already(void **state)
     buf_deinit(&wanted);
 }
 
-/* ReadResponse { chunk(1) { data(1) } } and the like, other fields at both levels. */
-static void an_inner_field_is_found_and_its_namesake_outside_is_not(void **state)
+/* Messages like ReadResponse { chunk(1) { data(1) } }, with other fields at both levels. */
+static void inner_field_is_not_confused_with_an_outer_one(void **state)
 {
     struct buf stream = {0};
     struct buf wanted = {0};
@@ -175,7 +175,7 @@ static void an_inner_field_is_found_and_its_namesake_outside_is_not(void **state
         put_bytes(&inner, 2, bytes, (uint8_t)i);
         put_varint(&inner, 9 << 3 | 0);
         put_varint(&inner, 123456);
-        put_bytes(&outer, 2, 10, 77); /* the inner one's number, but outside */
+        put_bytes(&outer, 2, 10, 77); /* same field number, outer level */
         put_varint(&outer, 1 << 3 | 2);
         put_varint(&outer, inner.length_bytes);
         assert_true(buf_append(&outer, inner.data, inner.length_bytes));
@@ -235,15 +235,15 @@ static void malformed_messages_are_refused(void **state)
     CASE("\x02\0\0\0\x02\x0a\x00", ALX_INTERNAL);
     CASE("\0\0\0\0\x02\x0a\x01", ALX_INTERNAL); /* longer than the message */
     CASE("\0\0\0\0\x01\x0a", ALX_INTERNAL);     /* no length */
-    CASE("\0\0\0\0\x02\x0a\x80", ALX_INTERNAL); /* length cut */
+    CASE("\0\0\0\0\x02\x0a\x80", ALX_INTERNAL); /* truncated length */
     CASE("\0\0\0\0\x01\x08", ALX_INTERNAL);     /* no value */
-    CASE("\0\0\0\0\x01\x80", ALX_INTERNAL);     /* key cut */
+    CASE("\0\0\0\0\x01\x80", ALX_INTERNAL);     /* truncated key */
     CASE("\0\0\0\0\x05\x0d"
          "123",
-         ALX_OK); /* not wrong yet */
+         ALX_OK); /* incomplete, but valid so far */
     CASE("\0\0\0\0\x04\x0d"
          "123",
-         ALX_INTERNAL);                     /* fixed32 */
+         ALX_INTERNAL);                     /* truncated fixed32 */
     CASE("\0\0\0\0\x01\x0b", ALX_INTERNAL); /* group */
     CASE("\0\0\0\0\x0f\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff", ALX_INTERNAL);
     CASE("\0\0\0\0\x64\x0a\x01", ALX_OK);                 /* at the limit */
@@ -253,7 +253,7 @@ static void malformed_messages_are_refused(void **state)
     assert_int_equal(feed_all((const uint8_t *)(text), sizeof(text) - 1, 1), result)
     CASE("\0\0\0\0\x04\x0a\x02\x0a\x00", ALX_OK);
     CASE("\0\0\0\0\x05\x0a\x02\x0a\x01x", ALX_INTERNAL); /* longer than the inner message */
-    CASE("\0\0\0\0\x05\x0a\x01\x0a\x01x", ALX_INTERNAL); /* it ends within a field */
+    CASE("\0\0\0\0\x05\x0a\x01\x0a\x01x", ALX_INTERNAL); /* ends within a field */
     CASE("\0\0\0\0\x04\x0a\x01\x80\x00", ALX_INTERNAL);
 #undef CASE
 }
@@ -261,9 +261,9 @@ static void malformed_messages_are_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_field_comes_out_whole_however_the_stream_is_cut),
+        cmocka_unit_test(field_is_extracted_however_the_stream_is_split),
         cmocka_unit_test(bytes_may_be_in_the_sink_already),
-        cmocka_unit_test(an_inner_field_is_found_and_its_namesake_outside_is_not),
+        cmocka_unit_test(inner_field_is_not_confused_with_an_outer_one),
         cmocka_unit_test(malformed_messages_are_refused),
     };
 

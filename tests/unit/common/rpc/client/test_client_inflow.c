@@ -1,4 +1,5 @@
-/* What comes on a stream, however it is cut, and what its reader makes of it: without either's thread. */
+/* The receive side of a stream, with input split in many ways. One thread plays both the connection
+ * and the reader. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,7 +13,7 @@
 #include "common/rpc/client/client_internal.h"
 
 #define MESSAGE_MAX (1u << 20)
-#define LARGE_BYTES (600u << 10) /* worth filling from the socket */
+#define LARGE_BYTES (600u << 10) /* large enough for direct reads from the socket */
 
 struct fixture {
     struct inflow in;
@@ -49,8 +50,8 @@ static int teardown(void **state)
     return 0;
 }
 
-/* As the connection does: bytes that were read into a buffer. */
-static void come(struct fixture *fixture, const uint8_t *data, size_t bytes)
+/* Deliver bytes in receive buffers, as the connection does. */
+static void deliver(struct fixture *fixture, const uint8_t *data, size_t bytes)
 {
     struct alx_error err;
 
@@ -68,7 +69,7 @@ static void come(struct fixture *fixture, const uint8_t *data, size_t bytes)
     }
 }
 
-/* Field 1 of a message, @bytes long, behind the prefix. Returns the length of all. */
+/* Write the prefix and a message with @bytes bytes in field 1. Return the total length. */
 static size_t make_message(uint8_t *out, char letter, size_t bytes)
 {
     uint8_t *to = out + RPC_PREFIX_BYTES;
@@ -95,14 +96,14 @@ static bool take(struct fixture *fixture)
     return done;
 }
 
-static void ask_message(struct fixture *fixture)
+static void request_message(struct fixture *fixture)
 {
     struct alx_error err;
 
     assert_int_equal(inflow_ask_message(&fixture->in, &err), ALX_OK);
 }
 
-static void messages_come_whole_however_they_are_cut(void **state)
+static void messages_are_reassembled_however_they_are_split(void **state)
 {
     struct fixture *fixture = *state;
     static uint8_t stream[4 * LARGE_BYTES];
@@ -117,11 +118,11 @@ static void messages_come_whole_however_they_are_cut(void **state)
             memset(stream + bytes + RPC_PREFIX_BYTES, (int)('a' + i), lengths[i]);
             bytes += RPC_PREFIX_BYTES + lengths[i];
         }
-        ask_message(fixture);
+        request_message(fixture);
         while (from < bytes) {
             size_t some = cuts[c] < bytes - from ? cuts[c] : bytes - from;
 
-            come(fixture, stream + from, some);
+            deliver(fixture, stream + from, some);
             from += some;
             while (take(fixture)) {
                 const struct rpc_bytes *message = &fixture->in.message;
@@ -131,7 +132,7 @@ static void messages_come_whole_however_they_are_cut(void **state)
                     assert_int_equal(message->data[i], 'a' + got);
                 }
                 got++;
-                ask_message(fixture);
+                request_message(fixture);
             }
         }
         assert_int_equal(got, sizeof(lengths) / sizeof(lengths[0]));
@@ -139,24 +140,24 @@ static void messages_come_whole_however_they_are_cut(void **state)
     }
 }
 
-static void window_comes_back_for_what_was_taken_or_is_waited_for(void **state)
+static void window_is_credited_for_consumed_or_awaited_bytes(void **state)
 {
     struct fixture *fixture = *state;
     static uint8_t message[LARGE_BYTES + 16];
     size_t bytes = make_message(message, 'a', LARGE_BYTES);
 
-    come(fixture, message, 1000);
-    assert_int_equal(inflow_take_credit(&fixture->in), 0); /* nobody has taken any of it */
-    ask_message(fixture);
+    deliver(fixture, message, 1000);
+    assert_int_equal(inflow_take_credit(&fixture->in), 0); /* nothing has been consumed */
+    request_message(fixture);
     assert_false(take(fixture));
     assert_int_equal(inflow_take_credit(&fixture->in), 0);
     inflow_set_waiting(&fixture->in, true);
-    assert_int_equal(inflow_take_credit(&fixture->in), 1000); /* or the rest might never come */
-    come(fixture, message + 1000, bytes - 1001);
+    assert_int_equal(inflow_take_credit(&fixture->in), 1000); /* otherwise the sender could stall */
+    deliver(fixture, message + 1000, bytes - 1001);
     assert_false(inflow_is_enough(&fixture->in));
     assert_int_equal(inflow_take_credit(&fixture->in), bytes - 1001);
-    come(fixture, message + bytes - 1, 1);
-    come(fixture, message, 100); /* of the next one */
+    deliver(fixture, message + bytes - 1, 1);
+    deliver(fixture, message, 100); /* start of the next message */
     assert_true(inflow_is_enough(&fixture->in));
     inflow_set_waiting(&fixture->in, false);
     assert_true(take(fixture));
@@ -165,7 +166,7 @@ static void window_comes_back_for_what_was_taken_or_is_waited_for(void **state)
     assert_int_equal(inflow_take_credit(&fixture->in), 0);
 }
 
-static void bytes_are_laid_down_while_the_reader_waits_for_many(void **state)
+static void large_reads_go_directly_to_the_waiting_reader(void **state)
 {
     struct fixture *fixture = *state;
     static uint8_t message[LARGE_BYTES + 16], memory[LARGE_BYTES];
@@ -177,10 +178,10 @@ static void bytes_are_laid_down_while_the_reader_waits_for_many(void **state)
 
     inflow_ask_bytes(&fixture->in, &sink, LARGE_BYTES);
     assert_false(take(fixture));
-    assert_int_equal(inflow_direct_bytes(&fixture->in, &to), 0); /* it does not wait yet */
+    assert_int_equal(inflow_direct_bytes(&fixture->in, &to), 0); /* the reader is not waiting yet */
     inflow_set_waiting(&fixture->in, true);
     assert_true(inflow_waits_direct(&fixture->in));
-    come(fixture, message, head + 10);
+    deliver(fixture, message, head + 10);
     assert_int_equal(inflow_direct_bytes(&fixture->in, &to), LARGE_BYTES - 10);
     assert_ptr_equal(to, memory + 10);
     assert_false(inflow_is_behind(&fixture->in));
@@ -195,12 +196,12 @@ static void bytes_are_laid_down_while_the_reader_waits_for_many(void **state)
     assert_true(take(fixture));
     assert_memory_equal(memory, message + head, LARGE_BYTES);
 
-    /* For a few bytes, or from a peer with small frames, it is not worth it. */
+    /* Direct reads do not pay off for a few bytes or for a peer that sends small frames. */
     sink.capacity_bytes = 1000;
     inflow_ask_bytes(&fixture->in, &sink, 1000);
     inflow_set_waiting(&fixture->in, true);
     assert_false(inflow_waits_direct(&fixture->in));
-    come(fixture, message, head + 1000);
+    deliver(fixture, message, head + 1000);
     assert_true(inflow_is_enough(&fixture->in));
     inflow_set_waiting(&fixture->in, false);
     assert_true(take(fixture));
@@ -208,38 +209,38 @@ static void bytes_are_laid_down_while_the_reader_waits_for_many(void **state)
     assert_int_equal(inflow_ask_message(&fixture->in, &err), ALX_FAILED_PRECONDITION);
 }
 
-static void a_buffer_whose_bytes_were_taken_is_free_for_the_next_read(void **state)
+static void consumed_buffer_returns_to_the_pool(void **state)
 {
     struct fixture *fixture = *state;
     static uint8_t message[20000 + 16], memory[20000];
     struct bulk_sink sink = {.field = 1, .data = memory, .capacity_bytes = sizeof(memory)};
 
-    come(fixture, message, make_message(message, 'a', sizeof(memory)));
+    deliver(fixture, message, make_message(message, 'a', sizeof(memory)));
     assert_int_equal(fixture->pool.free_count, 0);
     inflow_ask_bytes(&fixture->in, &sink, sizeof(memory));
     assert_true(take(fixture));
     assert_int_equal(fixture->pool.free_count, 1);
 }
 
-static void a_message_that_is_not_whole_leaves_the_reader_free_to_ask_for_bytes(void **state)
+static void reader_may_switch_to_bytes_while_a_message_is_incomplete(void **state)
 {
     struct fixture *fixture = *state;
     uint8_t message[64], memory[8];
     size_t bytes = make_message(message, 'a', sizeof(memory));
     struct bulk_sink sink = {.field = 1, .data = memory, .capacity_bytes = sizeof(memory)};
 
-    ask_message(fixture);
-    come(fixture, message, bytes - 1);
+    request_message(fixture);
+    deliver(fixture, message, bytes - 1);
     assert_false(take(fixture));
     inflow_ask_bytes(&fixture->in, &sink, sizeof(memory));
     assert_false(take(fixture));
-    come(fixture, message + bytes - 1, 1);
+    deliver(fixture, message + bytes - 1, 1);
     assert_true(take(fixture));
     assert_memory_equal(memory, "aaaaaaaa", sizeof(memory));
     assert_true(inflow_is_whole(&fixture->in));
 }
 
-static void what_cannot_be_read_is_told_again(void **state)
+static void parse_errors_are_sticky(void **state)
 {
     struct fixture *fixture = *state;
     const struct {
@@ -258,16 +259,16 @@ static void what_cannot_be_read_is_told_again(void **state)
         for (unsigned bytes_first = 0; bytes_first < 2; bytes_first++) {
             inflow_deinit(&fixture->in);
             inflow_init(&fixture->in, MESSAGE_MAX);
-            come(fixture, cases[i].prefix, RPC_PREFIX_BYTES);
+            deliver(fixture, cases[i].prefix, RPC_PREFIX_BYTES);
             for (unsigned again = 0; again < 10; again++) {
                 if (again % 2 == bytes_first) {
-                    ask_message(fixture);
+                    request_message(fixture);
                 } else {
                     inflow_ask_bytes(&fixture->in, &sink, 1);
                 }
                 assert_int_equal(inflow_take(&fixture->in, &fixture->lock, &done, &err),
                                  cases[i].code);
-                come(fixture, (const uint8_t *)"more", 4);
+                deliver(fixture, (const uint8_t *)"more", 4);
             }
         }
     }
@@ -278,12 +279,12 @@ static void what_cannot_be_read_is_told_again(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(messages_come_whole_however_they_are_cut),
-        TEST(window_comes_back_for_what_was_taken_or_is_waited_for),
-        TEST(bytes_are_laid_down_while_the_reader_waits_for_many),
-        TEST(a_buffer_whose_bytes_were_taken_is_free_for_the_next_read),
-        TEST(a_message_that_is_not_whole_leaves_the_reader_free_to_ask_for_bytes),
-        TEST(what_cannot_be_read_is_told_again),
+        TEST(messages_are_reassembled_however_they_are_split),
+        TEST(window_is_credited_for_consumed_or_awaited_bytes),
+        TEST(large_reads_go_directly_to_the_waiting_reader),
+        TEST(consumed_buffer_returns_to_the_pool),
+        TEST(reader_may_switch_to_bytes_while_a_message_is_incomplete),
+        TEST(parse_errors_are_sticky),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

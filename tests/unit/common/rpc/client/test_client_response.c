@@ -1,4 +1,4 @@
-/* What headers, trailers and resets mean. */
+/* Mapping of headers, trailers and resets to errors. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,80 +10,80 @@
 
 #include "common/rpc/client/client_response.h"
 
-static void header(struct rpc_response *response, const char *name, const char *value,
-                   struct alx_error *err)
+static void add_header(struct rpc_response *response, const char *name, const char *value,
+                       struct alx_error *err)
 {
     rpc_response_header(response, (const uint8_t *)name, strlen(name), (const uint8_t *)value,
                         strlen(value), err);
 }
 
-static struct rpc_response good(struct alx_error *err)
+static struct rpc_response good_response(struct alx_error *err)
 {
     struct rpc_response response = {0};
 
     memset(err, 0, sizeof(*err));
-    header(&response, ":status", "200", err);
-    header(&response, "content-type", "application/grpc+proto", err);
+    add_header(&response, ":status", "200", err);
+    add_header(&response, "content-type", "application/grpc+proto", err);
     return response;
 }
 
 static void status_0_is_ok_and_leaves_no_message(void **state)
 {
     struct alx_error err;
-    struct rpc_response response = good(&err);
+    struct rpc_response response = good_response(&err);
 
     (void)state;
-    header(&response, "grpc-message", "stale", &err);
-    header(&response, "grpc-status", "0", &err);
+    add_header(&response, "grpc-message", "stale", &err);
+    add_header(&response, "grpc-status", "0", &err);
     assert_int_equal(rpc_response_end(&response, &err), ALX_OK);
     assert_string_equal(err.message, "");
 }
 
-static void status_and_message_are_taken_in_any_order(void **state)
+static void status_and_message_are_accepted_in_any_order(void **state)
 {
     struct alx_error err;
-    struct rpc_response response = good(&err);
+    struct rpc_response response = good_response(&err);
 
     (void)state;
-    header(&response, "grpc-message", "no%20such%20file %", &err);
-    header(&response, "grpc-status", "5", &err);
+    add_header(&response, "grpc-message", "no%20such%20file %", &err);
+    add_header(&response, "grpc-status", "5", &err);
     assert_int_equal(rpc_response_end(&response, &err), ALX_NOT_FOUND);
     assert_string_equal(err.message, "no such file %");
-    response = good(&err);
-    header(&response, "grpc-status", "9", &err);
-    header(&response, "grpc-message", "x", &err);
+    response = good_response(&err);
+    add_header(&response, "grpc-status", "9", &err);
+    add_header(&response, "grpc-message", "x", &err);
     assert_int_equal(rpc_response_end(&response, &err), ALX_FAILED_PRECONDITION);
     assert_string_equal(err.message, "x");
 }
 
-static void an_errno_of_a_file_system_is_taken(void **state)
+static void only_file_system_errnos_are_accepted(void **state)
 {
     struct alx_error err;
-    struct rpc_response response = good(&err);
+    struct rpc_response response = good_response(&err);
 
     (void)state;
-    header(&response, "alluxd-errno", "18", &err); /* EXDEV */
-    header(&response, "grpc-status", "3", &err);
+    add_header(&response, "alluxd-errno", "18", &err); /* EXDEV */
+    add_header(&response, "grpc-status", "3", &err);
     assert_int_equal(rpc_response_end(&response, &err), ALX_INVALID_ARGUMENT);
     assert_int_equal(alx_error_errno(&err), EXDEV);
-    response = good(&err);
-    header(&response, "grpc-status", "3", &err);
-    header(&response, "alluxd-errno", "11", &err); /* EAGAIN: the server's own affair */
+    response = good_response(&err);
+    add_header(&response, "grpc-status", "3", &err);
+    add_header(&response, "alluxd-errno", "11", &err); /* EAGAIN: internal to the server */
     assert_int_equal(rpc_response_end(&response, &err), ALX_INVALID_ARGUMENT);
     assert_int_equal(alx_error_errno(&err), EINVAL);
 }
 
-static void a_message_longer_than_ours_is_cut(void **state)
+static void long_message_is_truncated(void **state)
 {
     struct alx_error err;
-    struct rpc_response response = good(&err);
+    struct rpc_response response = good_response(&err);
     char text[2 * ALX_ERROR_MESSAGE_MAX];
 
     (void)state;
     memset(text, 'a', sizeof(text));
     text[sizeof(text) - 1] = '\0';
-    header(&response, "grpc-status", "13", &err);
-    header(&response, "grpc-message", text, &err);
+    add_header(&response, "grpc-status", "13", &err);
+    add_header(&response, "grpc-message", text, &err);
     assert_int_equal(rpc_response_end(&response, &err), ALX_INTERNAL);
     assert_int_equal(strlen(err.message), ALX_ERROR_MESSAGE_MAX - 1);
 }
@@ -95,9 +95,9 @@ static void unknown_status_numbers_are_unknown(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         struct alx_error err;
-        struct rpc_response response = good(&err);
+        struct rpc_response response = good_response(&err);
 
-        header(&response, "grpc-status", texts[i], &err);
+        add_header(&response, "grpc-status", texts[i], &err);
         assert_int_equal(rpc_response_end(&response, &err), ALX_UNKNOWN);
     }
 }
@@ -117,17 +117,17 @@ static void plain_http_is_translated(void **state)
         struct rpc_response response = {0};
         struct alx_error err = {0};
 
-        header(&response, ":status", cases[i].status, &err);
-        header(&response, "content-type", "text/html", &err);
+        add_header(&response, ":status", cases[i].status, &err);
+        add_header(&response, "content-type", "text/html", &err);
         assert_int_equal(rpc_response_end(&response, &err), cases[i].code);
         assert_true(err.message[0] != '\0');
     }
 }
 
-static void an_answer_without_status_is_unknown(void **state)
+static void response_without_status_is_unknown(void **state)
 {
     struct alx_error err;
-    struct rpc_response response = good(&err);
+    struct rpc_response response = good_response(&err);
 
     (void)state;
     assert_int_equal(rpc_response_end(&response, &err), ALX_UNKNOWN);
@@ -149,19 +149,19 @@ static void resets_are_translated(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct alx_error err;
-        struct rpc_response response = good(&err);
+        struct rpc_response response = good_response(&err);
 
         assert_int_equal(rpc_response_reset(&response, cases[i].h2, &err), cases[i].code);
     }
 }
 
-static void a_status_that_came_before_a_reset_without_error_counts(void **state)
+static void status_survives_a_reset_with_no_error(void **state)
 {
     struct alx_error err;
-    struct rpc_response response = good(&err);
+    struct rpc_response response = good_response(&err);
 
     (void)state;
-    header(&response, "grpc-status", "6", &err);
+    add_header(&response, "grpc-status", "6", &err);
     assert_int_equal(rpc_response_reset(&response, 0, &err), ALX_ALREADY_EXISTS);
 }
 
@@ -169,14 +169,14 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(status_0_is_ok_and_leaves_no_message),
-        cmocka_unit_test(status_and_message_are_taken_in_any_order),
-        cmocka_unit_test(an_errno_of_a_file_system_is_taken),
-        cmocka_unit_test(a_message_longer_than_ours_is_cut),
+        cmocka_unit_test(status_and_message_are_accepted_in_any_order),
+        cmocka_unit_test(only_file_system_errnos_are_accepted),
+        cmocka_unit_test(long_message_is_truncated),
         cmocka_unit_test(unknown_status_numbers_are_unknown),
         cmocka_unit_test(plain_http_is_translated),
-        cmocka_unit_test(an_answer_without_status_is_unknown),
+        cmocka_unit_test(response_without_status_is_unknown),
         cmocka_unit_test(resets_are_translated),
-        cmocka_unit_test(a_status_that_came_before_a_reset_without_error_counts),
+        cmocka_unit_test(status_survives_a_reset_with_no_error),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

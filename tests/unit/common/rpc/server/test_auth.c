@@ -1,4 +1,4 @@
-/* PLAIN, impersonation rules, and the registry of channels behind a server. */
+/* SASL PLAIN, impersonation rules, and a server's registry of authenticated channels. */
 #include "server_peer.h"
 
 #include <semaphore.h>
@@ -14,7 +14,7 @@
 #define ID_2 "AAAAAAAA-bbbb-cccc-dddd-eeeeeeeeeeee"
 #define PURGE_MS 3600000u
 
-/* --- Pure parts --- */
+/* --- Without a server --- */
 
 static enum alx_code parse(const char *bytes, size_t length, struct auth_plain *plain)
 {
@@ -42,15 +42,15 @@ static void plain_is_two_users_and_a_password(void **state)
     assert_string_equal(plain.authcid, "alice");
 }
 
-static void broken_plain_is_unauthenticated_at_every_cut(void **state)
+static void truncated_or_malformed_plain_is_unauthenticated(void **state)
 {
     static const char whole[] = "bob\0alice\0p";
     char long_user[AUTH_USER_MAX_BYTES + 8] = {0};
     struct auth_plain plain;
 
     (void)state;
-    for (size_t cut = 0; cut < sizeof(whole) - 1; cut++) {
-        assert_int_equal(parse(whole, cut, &plain), ALX_UNAUTHENTICATED);
+    for (size_t prefix_bytes = 0; prefix_bytes < sizeof(whole) - 1; prefix_bytes++) {
+        assert_int_equal(parse(whole, prefix_bytes, &plain), ALX_UNAUTHENTICATED);
     }
     assert_int_equal(parse("\0\0pw", 4, &plain), ALX_UNAUTHENTICATED);
     assert_int_equal(parse("\0alice\0", 7, &plain), ALX_UNAUTHENTICATED);
@@ -147,7 +147,7 @@ static void a_type_without_provider_is_refused(void **state)
     rpc_auth_free(NULL);
 }
 
-/* --- Behind a server --- */
+/* --- With a server --- */
 
 static struct conf *conf;
 static struct rpc_auth *auth;
@@ -180,7 +180,7 @@ static void echo_for_servers(void *service, struct rpc_call *call, struct rpc_by
     rpc_call_reply_bytes(call, request);
 }
 
-static void tell_user(void *service, struct rpc_call *call, struct rpc_bytes request)
+static void reply_with_user(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
     const char *user = rpc_call_user(call);
 
@@ -191,8 +191,8 @@ static void tell_user(void *service, struct rpc_call *call, struct rpc_bytes req
 
 static const struct rpc_method methods[] = {
     {.path = "/t.T/Server", .caller = RPC_CALLER_SERVER, .on_unary = echo_for_servers},
-    {.path = "/t.T/User", .caller = RPC_CALLER_USER, .on_unary = tell_user},
-    {.path = "/t.T/Open", .caller = RPC_CALLER_ANYONE, .on_unary = tell_user},
+    {.path = "/t.T/User", .caller = RPC_CALLER_USER, .on_unary = reply_with_user},
+    {.path = "/t.T/Open", .caller = RPC_CALLER_ANYONE, .on_unary = reply_with_user},
     {.path = NULL},
 };
 
@@ -232,7 +232,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* The stream stays open. */
+/* Authenticate channel @id as @user. The returned stream stays open. */
 static struct peer_call *login(struct peer *peer, const char *id, const char *user)
 {
     Alluxio__Grpc__Sasl__SaslMessage message = ALLUXIO__GRPC__SASL__SASL_MESSAGE__INIT;
@@ -262,7 +262,7 @@ static void assert_success(const struct peer_call *call)
     assert_false(call->closed);
 }
 
-static struct peer_call *ask(struct peer *peer, const char *path, const char *id)
+static struct peer_call *call_method(struct peer *peer, const char *path, const char *id)
 {
     const char *const more[] = {"channel-id", id, NULL};
     struct peer_call *call = peer_start(peer, path, id != NULL ? more : NULL);
@@ -286,16 +286,16 @@ static void a_channel_lives_as_long_as_its_stream(void **state)
 
     (void)state;
     assert_success(stream);
-    assert_user(ask(peer, "/t.T/User", ID_1), "alice");
-    assert_user(ask(peer, "/t.T/Open", ID_1), "alice");
-    assert_user(ask(peer, "/t.T/Open", ID_2), "");
-    assert_user(ask(peer, "/t.T/Open", NULL), "");
-    assert_int_equal(ask(peer, "/t.T/User", NULL)->grpc_status, ALX_UNAUTHENTICATED);
-    assert_int_equal(ask(peer, "/t.T/User", ID_2)->grpc_status, ALX_UNAUTHENTICATED);
-    assert_int_equal(ask(peer, "/t.T/User", "x")->grpc_status, ALX_UNAUTHENTICATED);
+    assert_user(call_method(peer, "/t.T/User", ID_1), "alice");
+    assert_user(call_method(peer, "/t.T/Open", ID_1), "alice");
+    assert_user(call_method(peer, "/t.T/Open", ID_2), "");
+    assert_user(call_method(peer, "/t.T/Open", NULL), "");
+    assert_int_equal(call_method(peer, "/t.T/User", NULL)->grpc_status, ALX_UNAUTHENTICATED);
+    assert_int_equal(call_method(peer, "/t.T/User", ID_2)->grpc_status, ALX_UNAUTHENTICATED);
+    assert_int_equal(call_method(peer, "/t.T/User", "x")->grpc_status, ALX_UNAUTHENTICATED);
     peer_body(peer, stream, "", 0, true);
     assert_status(peer, stream, ALX_OK);
-    assert_int_equal(ask(peer, "/t.T/User", ID_1)->grpc_status, ALX_UNAUTHENTICATED);
+    assert_int_equal(call_method(peer, "/t.T/User", ID_1)->grpc_status, ALX_UNAUTHENTICATED);
     peer_free(peer);
 }
 
@@ -307,13 +307,13 @@ static void channels_of_one_connection_keep_their_users(void **state)
     assert_success(login(peer, ID_1, "alice"));
     assert_success(login(peer, ID_2, "bob"));
     for (unsigned i = 0; i < 10; i++) {
-        assert_user(ask(peer, "/t.T/User", ID_1), "alice");
-        assert_user(ask(peer, "/t.T/User", ID_2), "bob");
+        assert_user(call_method(peer, "/t.T/User", ID_1), "alice");
+        assert_user(call_method(peer, "/t.T/User", ID_2), "bob");
     }
     peer_free(peer);
 }
 
-static void a_second_channel_of_one_id_ends_the_first(void **state)
+static void duplicate_channel_id_ends_the_first_channel(void **state)
 {
     struct peer *peer = peer_new(port);
     struct peer_call *first = login(peer, ID_1, "alice");
@@ -322,9 +322,9 @@ static void a_second_channel_of_one_id_ends_the_first(void **state)
     (void)state;
     assert_status(peer, second, ALX_INTERNAL);
     assert_status(peer, first, ALX_OK);
-    assert_int_equal(ask(peer, "/t.T/User", ID_1)->grpc_status, ALX_UNAUTHENTICATED);
+    assert_int_equal(call_method(peer, "/t.T/User", ID_1)->grpc_status, ALX_UNAUTHENTICATED);
     assert_success(login(peer, ID_1, "alice"));
-    assert_user(ask(peer, "/t.T/User", ID_1), "alice");
+    assert_user(call_method(peer, "/t.T/User", ID_1), "alice");
     peer_free(peer);
 }
 
@@ -337,10 +337,10 @@ static void idle_channels_are_purged_and_their_streams_end(void **state)
     (void)state;
     assert_success(stream);
     rpc_auth_purge(auth, now_ms + PURGE_MS / 2);
-    assert_user(ask(peer, "/t.T/User", ID_1), "alice");
+    assert_user(call_method(peer, "/t.T/User", ID_1), "alice");
     rpc_auth_purge(auth, now_ms + 2 * PURGE_MS);
     assert_status(peer, stream, ALX_OK);
-    assert_int_equal(ask(peer, "/t.T/User", ID_1)->grpc_status, ALX_UNAUTHENTICATED);
+    assert_int_equal(call_method(peer, "/t.T/User", ID_1)->grpc_status, ALX_UNAUTHENTICATED);
     peer_free(peer);
 }
 
@@ -353,7 +353,7 @@ static void a_second_message_ends_the_stream(void **state)
     assert_success(stream);
     peer_message(peer, stream, "", 0, false);
     assert_status(peer, stream, ALX_UNAUTHENTICATED);
-    assert_int_equal(ask(peer, "/t.T/User", ID_1)->grpc_status, ALX_UNAUTHENTICATED);
+    assert_int_equal(call_method(peer, "/t.T/User", ID_1)->grpc_status, ALX_UNAUTHENTICATED);
     peer_free(peer);
 }
 
@@ -369,14 +369,14 @@ static void a_stream_without_message_ends_quietly(void **state)
     peer_free(peer);
 }
 
-/* Sends a whole request, and returns once the server has read it. */
+/* Send a whole request and return once the server has read it. */
 static struct peer_call *start_server_call(struct peer *peer, const char *id)
 {
     const char *const more[] = {"channel-id", id, NULL};
     struct peer_call *call = peer_start(peer, "/t.T/Server", more);
 
     peer_message(peer, call, "body", 4, true);
-    assert_int_equal(ask(peer, "/t.T/Open", NULL)->grpc_status, ALX_OK);
+    assert_int_equal(call_method(peer, "/t.T/Open", NULL)->grpc_status, ALX_OK);
     return call;
 }
 
@@ -406,7 +406,7 @@ static void a_known_server_is_not_checked(void **state)
 
     (void)state;
     assert_success(login(peer, ID_1, "master"));
-    assert_int_equal(ask(peer, "/t.T/Server", ID_1)->grpc_status, ALX_OK);
+    assert_int_equal(call_method(peer, "/t.T/Server", ID_1)->grpc_status, ALX_OK);
     peer_free(peer);
 }
 
@@ -437,14 +437,14 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(plain_is_two_users_and_a_password),
-        cmocka_unit_test(broken_plain_is_unauthenticated_at_every_cut),
+        cmocka_unit_test(truncated_or_malformed_plain_is_unauthenticated),
         cmocka_unit_test(channel_ids_are_uuids),
         cmocka_unit_test(impersonation_follows_the_rules_of_the_connecting_user),
         cmocka_unit_test(groups_come_from_the_system_or_are_the_user_itself),
         cmocka_unit_test(a_type_without_provider_is_refused),
         TEST(a_channel_lives_as_long_as_its_stream),
         TEST(channels_of_one_connection_keep_their_users),
-        TEST(a_second_channel_of_one_id_ends_the_first),
+        TEST(duplicate_channel_id_ends_the_first_channel),
         TEST(idle_channels_are_purged_and_their_streams_end),
         TEST(a_second_message_ends_the_stream),
         TEST(a_stream_without_message_ends_quietly),

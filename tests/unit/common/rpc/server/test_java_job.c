@@ -9,7 +9,7 @@
 
 #include "common/rpc/server/java_job.h"
 
-/* What Alluxio 2.9.3's own classes are serialised to. */
+/* Serialised instances of Alluxio 2.9.3's own classes. */
 static const char load_request[] =
     "\254\355\0\5sr\0\32alluxio.job.LoadJobRequest\307\26\274\325[b~7\2\0\2L\0\10mOptionst\0"
     "\36Lalluxio/grpc/LoadJobPOptions;L\0\5mPatht\0\22Ljava/lang/String;xpsr\0007com.google.p"
@@ -129,7 +129,7 @@ static void a_distributed_load_is_read(void **state)
     assert_int_equal(job.excluded_hosts.count + job.localities.count, 0);
 }
 
-/* load_command with another set of hosts. */
+/* Parse load_command with its set of hosts replaced by @set. */
 static enum alx_code read_with_hosts(const char *set, size_t bytes, struct java_job *out,
                                      struct alx_error *err)
 {
@@ -144,7 +144,7 @@ static enum alx_code read_with_hosts(const char *set, size_t bytes, struct java_
     return java_job_read((struct rpc_bytes){body, before + bytes}, arena, out, err);
 }
 
-static void a_set_that_hides_its_hosts_is_not_taken_for_an_empty_one(void **state)
+static void unsupported_set_class_is_not_read_as_empty(void **state)
 {
     static const char singleton[] =
         "sr\0\42java.util.Collections$SingletonSet,RA\230)\300\261\277\2\0\1L\0\7elementt\0"
@@ -169,7 +169,7 @@ static void a_set_that_hides_its_hosts_is_not_taken_for_an_empty_one(void **stat
     assert_int_equal(job.hosts.count, 0);
 }
 
-static void names_in_any_script_are_read(void **state)
+static void non_ascii_names_are_read(void **state)
 {
     struct java_job job = read_job(BODY(load));
 
@@ -202,7 +202,7 @@ static void other_jobs_are_refused_by_name(void **state)
     assert_non_null(strstr(err.message, "alluxio.job.plan.NoopPlanConfig"));
 }
 
-/* The memory ends where the bytes do, so that sanitizers see whoever reads on. */
+/* Parse an exact-size heap copy, so that sanitizers catch reads past the end. */
 static enum alx_code read_copy(const uint8_t *data, size_t length)
 {
     uint8_t *copy = malloc(length + (length == 0));
@@ -218,7 +218,7 @@ static enum alx_code read_copy(const uint8_t *data, size_t length)
     return code;
 }
 
-static void what_is_cut_off_or_goes_on_is_refused(void **state)
+static void truncated_input_and_trailing_bytes_are_refused(void **state)
 {
     struct rpc_bytes body = BODY(load_command);
     uint8_t longer[sizeof(load_command)];
@@ -227,27 +227,27 @@ static void what_is_cut_off_or_goes_on_is_refused(void **state)
     for (size_t length = 0; length < body.length_bytes; length++) {
         assert_int_equal(read_copy(body.data, length), ALX_INVALID_ARGUMENT);
     }
-    memcpy(longer, body.data, sizeof(longer)); /* with the literal's own NUL */
+    memcpy(longer, body.data, sizeof(longer)); /* includes the trailing NUL */
     assert_int_equal(read_copy(longer, sizeof(longer)), ALX_INVALID_ARGUMENT);
 }
 
-static void any_other_byte_does_no_harm(void **state)
+static void bit_flips_are_parsed_safely(void **state)
 {
     struct rpc_bytes body = BODY(load_request);
-    uint8_t spoiled[sizeof(load_request) - 1];
+    uint8_t corrupted[sizeof(load_request) - 1];
 
     (void)state;
-    for (size_t i = 0; i < sizeof(spoiled); i++) {
+    for (size_t i = 0; i < sizeof(corrupted); i++) {
         for (unsigned bit = 0; bit < 8; bit++) {
-            memcpy(spoiled, body.data, sizeof(spoiled));
-            spoiled[i] ^= (uint8_t)(1u << bit);
-            (void)read_copy(spoiled, sizeof(spoiled)); /* some still are jobs */
+            memcpy(corrupted, body.data, sizeof(corrupted));
+            corrupted[i] ^= (uint8_t)(1u << bit);
+            (void)read_copy(corrupted, sizeof(corrupted)); /* some are still valid jobs */
         }
     }
 }
 
-/* Sets in sets in sets: each costs some bytes, and one more call of the reader. */
-static void what_is_nested_without_end_is_refused(void **state)
+/* Each nested set takes a few bytes of input and one more level of recursion. */
+static void excessive_nesting_is_refused(void **state)
 {
     static const char head[] = "\254\355\0\5sr\0\1X\0\0\0\0\0\0\0\0\3\0\0xp";
     static const char again[] = "sq\0~\0\0";
@@ -269,13 +269,13 @@ int main(void)
         cmocka_unit_test(a_load_by_the_file_system_master_is_read),
         cmocka_unit_test(a_copy_by_the_file_system_master_is_read),
         cmocka_unit_test(a_distributed_load_is_read),
-        cmocka_unit_test(a_set_that_hides_its_hosts_is_not_taken_for_an_empty_one),
-        cmocka_unit_test(names_in_any_script_are_read),
+        cmocka_unit_test(unsupported_set_class_is_not_read_as_empty),
+        cmocka_unit_test(non_ascii_names_are_read),
         cmocka_unit_test(a_distributed_copy_is_read),
         cmocka_unit_test(other_jobs_are_refused_by_name),
-        cmocka_unit_test(what_is_cut_off_or_goes_on_is_refused),
-        cmocka_unit_test(any_other_byte_does_no_harm),
-        cmocka_unit_test(what_is_nested_without_end_is_refused),
+        cmocka_unit_test(truncated_input_and_trailing_bytes_are_refused),
+        cmocka_unit_test(bit_flips_are_parsed_safely),
+        cmocka_unit_test(excessive_nesting_is_refused),
     };
 
     return cmocka_run_group_tests(tests, make_arena, free_arena);

@@ -1,4 +1,4 @@
-/* The server against well-behaved and other peers. */
+/* The RPC server against well-behaved and misbehaving peers. */
 #include "server_peer.h"
 
 #include <fcntl.h>
@@ -13,8 +13,8 @@
 /* --- The service --- */
 
 static _Atomic unsigned cancels, releases, writables, messages;
-static struct rpc_call *_Atomic held;              /* by the method Hold: the test finishes it */
-static _Atomic unsigned gates_reached, gates_open; /* of the method Gate */
+static struct rpc_call *_Atomic held;              /* set by Hold; the test finishes the call */
+static _Atomic unsigned gates_reached, gates_open; /* used by Gate */
 
 static void echo(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
@@ -29,7 +29,7 @@ static void hold(void *service, struct rpc_call *call, struct rpc_bytes request)
     atomic_store(&held, call);
 }
 
-/* Holds the loop up until the test opens the gate; gives up for a test that fails. */
+/* Block the loop until the test opens the gate. Times out so that a failed test does not hang. */
 static void gate(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
     unsigned number = atomic_fetch_add(&gates_reached, 1) + 1;
@@ -213,7 +213,7 @@ static void many_calls_at_once_are_all_answered(void **state)
     peer_free(peer);
 }
 
-/* @count calls that the server finds in its socket together, behind one that held it up. */
+/* Queue @count calls behind one that blocks the server, so that it reads them all at once. */
 static void start_burst(struct peer *peer, unsigned count)
 {
     (void)peer_unary(peer, "/t.T/Gate", "");
@@ -239,7 +239,7 @@ static void a_burst_of_any_length_is_answered(void **state)
     }
 }
 
-static void the_first_answers_of_a_burst_do_not_wait_for_the_last(void **state)
+static void first_replies_of_a_burst_do_not_wait_for_the_last(void **state)
 {
     struct peer *peer = peer_new(port);
     struct peer_call *last;
@@ -267,7 +267,7 @@ static void an_unknown_path_is_unimplemented(void **state)
     peer_free(peer);
 }
 
-static void what_is_not_grpc_gets_an_http_status(void **state)
+static void non_grpc_request_gets_an_http_status(void **state)
 {
     static const char *const json[] = {"content-type", "application/json", NULL};
     static const char *const get[] = {":method", "GET", NULL};
@@ -280,12 +280,12 @@ static void what_is_not_grpc_gets_an_http_status(void **state)
     call = peer_start(peer, "/t.T/Echo", get);
     PEER_WAIT(peer, call->closed);
     assert_int_equal(call->http_status, 405);
-    /* The connection goes on. */
+    /* The connection is still usable. */
     assert_status(peer, peer_unary(peer, "/t.T/Echo", "x"), ALX_OK);
     peer_free(peer);
 }
 
-/* As Java clients send them over a Unix socket. */
+/* Java clients send such an authority over a Unix socket. */
 static void the_authority_may_be_the_path_of_a_socket(void **state)
 {
     static const char *const socket_path[] = {":authority", "/some/dir/socket", NULL};
@@ -351,15 +351,15 @@ static void a_message_at_the_limit_passes_and_one_over_it_does_not(void **state)
     peer_free(peer);
 }
 
-static void a_request_cut_within_a_message_is_refused(void **state)
+static void truncated_message_is_refused(void **state)
 {
     struct peer *peer = peer_new(port);
     struct peer_call *call;
 
     (void)state;
-    for (size_t cut = 1; cut < 8; cut++) {
+    for (size_t prefix_bytes = 1; prefix_bytes < 8; prefix_bytes++) {
         call = peer_start(peer, "/t.T/Echo", NULL);
-        peer_body(peer, call, "\0\0\0\0\3abc", cut, true);
+        peer_body(peer, call, "\0\0\0\0\3abc", prefix_bytes, true);
         assert_status(peer, call, ALX_INTERNAL);
     }
     call = peer_start(peer, "/t.T/Bidi", NULL);
@@ -417,7 +417,8 @@ static void a_header_list_over_the_limit_is_refused(void **state)
     peer_free(peer);
 }
 
-/* Each call is under the limit; together they would hold more than two of the largest messages. */
+/* Each call is under the limit, but together they would buffer more than two maximum-size
+ * messages. */
 static void unfinished_messages_of_a_connection_are_bounded(void **state)
 {
     static uint8_t bytes[MESSAGE_MAX - 1];
@@ -438,7 +439,7 @@ static void unfinished_messages_of_a_connection_are_bounded(void **state)
         refused += peer->calls[i].grpc_status == ALX_RESOURCE_EXHAUSTED;
     }
     assert_int_equal(refused, 2);
-    /* The others are still good. */
+    /* The other calls are unaffected. */
     peer_body(peer, &peer->calls[0], "x", 1, true);
     assert_status(peer, &peer->calls[0], ALX_OK);
     peer_free(peer);
@@ -495,25 +496,25 @@ static void a_peer_that_speaks_no_http2_is_dropped(void **state)
     }
 }
 
-static void a_preface_cut_at_every_byte_and_lost_harms_nobody(void **state)
+static void truncated_preface_does_not_affect_other_peers(void **state)
 {
     static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0";
     struct peer *peer = peer_new(port);
 
     (void)state;
-    for (size_t cut = 0; cut < sizeof(preface); cut++) {
+    for (size_t prefix_bytes = 0; prefix_bytes < sizeof(preface); prefix_bytes++) {
         int fd = peer_connect_tcp(port);
 
-        assert_int_equal(send(fd, preface, cut, MSG_NOSIGNAL), cut);
+        assert_int_equal(send(fd, preface, prefix_bytes, MSG_NOSIGNAL), prefix_bytes);
         (void)close(fd);
     }
     assert_status(peer, peer_unary(peer, "/t.T/Echo", "x"), ALX_OK);
     peer_free(peer);
 }
 
-/* --- The end of calls --- */
+/* --- Call termination --- */
 
-static void an_early_answer_is_followed_by_a_reset_without_error(void **state)
+static void early_reply_is_followed_by_a_reset_with_no_error(void **state)
 {
     struct peer *peer = peer_new(port);
     struct peer_call *call = peer_start(peer, "/t.T/Early", NULL);
@@ -526,7 +527,7 @@ static void an_early_answer_is_followed_by_a_reset_without_error(void **state)
     peer_free(peer);
 }
 
-static void a_deadline_ends_the_call_and_tells_its_handler(void **state)
+static void deadline_ends_the_call_and_notifies_its_handler(void **state)
 {
     static const char *const more[] = {"grpc-timeout", "500m", NULL};
     struct peer *peer = peer_new(port);
@@ -534,7 +535,7 @@ static void a_deadline_ends_the_call_and_tells_its_handler(void **state)
     struct rpc_call *rpc;
 
     (void)state;
-    do { /* again where the deadline came before the request was whole */
+    do { /* retry if the deadline expired before the request was complete */
         call = peer_start(peer, "/t.T/Hold", more);
         peer_message(peer, call, "x", 1, true);
         PEER_WAIT(peer, atomic_load(&held) != NULL || call->closed);
@@ -544,7 +545,7 @@ static void a_deadline_ends_the_call_and_tells_its_handler(void **state)
     PEER_WAIT(peer, atomic_load(&cancels) == 1);
     assert_true(rpc_call_cancelled(rpc));
     rpc_call_reply_bytes(rpc, (struct rpc_bytes){(const uint8_t *)"late", 4});
-    /* A request that never gets whole ends too. */
+    /* A request that is never completed also times out. */
     call = peer_start(peer, "/t.T/Hold", more);
     assert_status(peer, call, ALX_DEADLINE_EXCEEDED);
     peer_free(peer);
@@ -577,7 +578,7 @@ static void a_reset_cancels_once_and_the_handler_still_finishes(void **state)
     peer_free(peer);
 }
 
-static void a_call_that_was_reset_hides_no_other_when_the_connection_is_lost(void **state)
+static void lost_connection_cancels_open_calls_after_a_reset(void **state)
 {
     struct peer *peer = peer_new(port);
     struct peer_call *call = peer_unary(peer, "/t.T/Hold", "x");
@@ -598,27 +599,27 @@ static void a_call_that_was_reset_hides_no_other_when_the_connection_is_lost(voi
     rpc_call_reply_bytes(reset, (struct rpc_bytes){(const uint8_t *)"late", 4});
 }
 
-/* Threads that answer, and go on answering, calls of a connection that is gone. */
-struct answerer {
+/* A thread that keeps sending on a call after its connection is lost. */
+struct responder {
     pthread_t thread;
     struct rpc_call *call;
 };
 
-static void *answer(void *argument)
+static void *send_replies(void *argument)
 {
-    struct answerer *answerer = argument;
+    struct responder *responder = argument;
 
     for (unsigned i = 0; i < 100; i++) {
-        rpc_call_send_bytes(answerer->call, (struct rpc_bytes){(const uint8_t *)"message", 7});
+        rpc_call_send_bytes(responder->call, (struct rpc_bytes){(const uint8_t *)"message", 7});
     }
-    (void)rpc_call_peer(answerer->call);
-    rpc_call_finish(answerer->call);
+    (void)rpc_call_peer(responder->call);
+    rpc_call_finish(responder->call);
     return NULL;
 }
 
 static void a_lost_connection_cancels_calls_of_other_threads(void **state)
 {
-    struct answerer answerers[8];
+    struct responder responders[8];
 
     (void)state;
     for (unsigned round = 0; round < 20; round++) {
@@ -626,14 +627,15 @@ static void a_lost_connection_cancels_calls_of_other_threads(void **state)
 
         for (unsigned i = 0; i < 8; i++) {
             (void)peer_start(peer, "/t.T/Stream", NULL);
-            answerers[i].call = wait_held(peer);
+            responders[i].call = wait_held(peer);
         }
         for (unsigned i = 0; i < 8; i++) {
-            assert_int_equal(pthread_create(&answerers[i].thread, NULL, answer, &answerers[i]), 0);
+            assert_int_equal(
+                pthread_create(&responders[i].thread, NULL, send_replies, &responders[i]), 0);
         }
-        peer_free(peer); /* while they answer */
+        peer_free(peer); /* while the threads are sending */
         for (unsigned i = 0; i < 8; i++) {
-            (void)pthread_join(answerers[i].thread, NULL);
+            (void)pthread_join(responders[i].thread, NULL);
         }
     }
 }
@@ -663,7 +665,7 @@ static void messages_of_another_thread_come_in_order(void **state)
     peer_free(peer);
 }
 
-/* --- Parts --- */
+/* --- File and memory parts --- */
 
 static void release(void *context)
 {
@@ -770,7 +772,7 @@ static void a_file_shorter_than_promised_is_data_loss(void **state)
     rpc_call_send_file(rpc, (struct rpc_bytes){(const uint8_t *)"b", 1},
                        part_of(fd, FILE_BYTES - 99, 100));
     assert_status(peer, call, ALX_DATA_LOSS);
-    assert_int_equal(call->data.length_bytes, 106); /* the first message alone */
+    assert_int_equal(call->data.length_bytes, 106); /* only the first message */
     PEER_WAIT(peer, atomic_load(&cancels) == 1 && atomic_load(&releases) == 2);
     rpc_call_finish(rpc);
     (void)close(fd);
@@ -792,22 +794,22 @@ static void parts_are_released_when_the_connection_is_lost(void **state)
     peer->deaf = true;
     peer_free(peer);
     while (atomic_load(&releases) < 8 || atomic_load(&cancels) < 1) {
-        (void)poll(NULL, 0, 1); /* the loop notices by itself; the test's time limit is the end */
+        (void)poll(NULL, 0, 1); /* bounded only by the test's time limit */
     }
     rpc_call_finish(rpc);
     assert_int_equal(atomic_load(&cancels), 1);
     (void)close(fd);
 }
 
-static void a_stream_is_told_when_its_queue_drains(void **state)
+static void stream_is_notified_when_its_queue_drains(void **state)
 {
-    static uint8_t bytes[5 << 18]; /* each is over the low mark, less a window too */
+    static uint8_t bytes[5 << 18]; /* above the low watermark even after one window is sent */
     struct peer *peer = peer_new_options(peer_connect_tcp(port), true, 65535);
     struct peer_call *call = peer_start(peer, "/t.T/Stream", NULL);
     struct rpc_call *rpc = wait_held(peer);
 
     (void)state;
-    /* The peer reads only in its turns: until then a window of 64 KiB leaves at most. */
+    /* The peer reads only in peer_turn(). Until then, at most one 64 KiB window is sent. */
     for (unsigned i = 0; i < 4; i++) {
         rpc_call_send_bytes(rpc, (struct rpc_bytes){bytes, sizeof(bytes)});
     }
@@ -820,9 +822,9 @@ static void a_stream_is_told_when_its_queue_drains(void **state)
     peer_free(peer);
 }
 
-/* --- Windows --- */
+/* --- Flow control --- */
 
-static void a_manual_window_is_given_back_by_the_handler_alone(void **state)
+static void manual_window_is_credited_only_by_the_handler(void **state)
 {
     static uint8_t bytes[MESSAGE_MAX];
     struct peer *peer = peer_new(port);
@@ -833,7 +835,7 @@ static void a_manual_window_is_given_back_by_the_handler_alone(void **state)
     for (unsigned i = 0; i < 200; i++) {
         peer_message(peer, call, bytes, sizeof(bytes), i == 199);
     }
-    /* The stream's window is 65,536 bytes; another stream is not held up by it. */
+    /* The stream's 65,536-byte window fills up without blocking other streams. */
     PEER_WAIT(peer, atomic_load(&messages) == 65);
     assert_status(peer, peer_unary(peer, "/t.T/Echo", "x"), ALX_OK);
     assert_int_equal(atomic_load(&messages), 65);
@@ -880,7 +882,7 @@ static void connections_over_the_limit_are_closed(void **state)
     wait_lost(fd);
     (void)close(fd);
     peer_free(second);
-    /* Its place becomes free as soon as the server has noticed. */
+    /* The slot is free once the server notices the close. */
     for (bool served = false; !served;) {
         struct peer *third = peer_new(port);
         struct peer_call *call = peer_unary(third, "/t.T/Echo", "x");
@@ -893,7 +895,7 @@ static void connections_over_the_limit_are_closed(void **state)
     (void)teardown(NULL);
 }
 
-static void a_silent_peer_is_pinged_and_dropped_a_living_one_stays(void **state)
+static void keepalive_drops_only_peers_that_ignore_pings(void **state)
 {
     struct peer *alive, *dead;
 
@@ -904,7 +906,7 @@ static void a_silent_peer_is_pinged_and_dropped_a_living_one_stays(void **state)
     assert_status(alive, peer_unary(alive, "/t.T/Echo", "x"), ALX_OK);
     peer_free(alive);
     (void)teardown(NULL);
-    /* Long enough for this thread to read the ping before the connection is gone. */
+    /* The timeout is long enough for this thread to read the ping before the connection closes. */
     start((struct rpc_server_options){.keepalive_ms = 40, .keepalive_timeout_ms = 1000});
     dead = peer_new_options(peer_connect_tcp(port), false, 65536);
     PEER_WAIT(dead, dead->lost);
@@ -913,7 +915,7 @@ static void a_silent_peer_is_pinged_and_dropped_a_living_one_stays(void **state)
     (void)teardown(NULL);
 }
 
-static void unavailable_refuses_all_but_the_excepted(void **state)
+static void unavailable_server_refuses_all_but_exempt_methods(void **state)
 {
     static const char *const except[] = {"/t.T/Echo", NULL};
     struct peer *peer = peer_new(port);
@@ -965,7 +967,7 @@ static void stopping_lets_running_calls_end(void **state)
     peer_free(peer);
 }
 
-static void stopping_cancels_what_does_not_end(void **state)
+static void stopping_cancels_calls_after_the_grace_period(void **state)
 {
     struct stopper stopper = {.grace_ms = 10};
     struct peer *peer = peer_new(port);
@@ -983,7 +985,7 @@ static void stopping_cancels_what_does_not_end(void **state)
     peer_free(peer);
 }
 
-static void a_port_in_use_is_told(void **state)
+static void port_in_use_is_reported(void **state)
 {
     struct rpc_address address = {.host = "127.0.0.1", .port = port};
     char expected[128];
@@ -997,7 +999,7 @@ static void a_port_in_use_is_told(void **state)
     assert_int_equal(rpc_server_listen(server, &address, NULL, &err), ALX_INVALID_ARGUMENT);
 }
 
-static void a_stale_socket_file_is_replaced_a_living_one_is_not(void **state)
+static void only_a_stale_socket_file_is_replaced(void **state)
 {
     char dir[] = "/tmp/alx-test-XXXXXX";
     char path[64];
@@ -1034,8 +1036,8 @@ static void a_stale_socket_file_is_replaced_a_living_one_is_not(void **state)
     (void)rmdir(dir);
 }
 
-/* A peer that floods and does not read: bounded, and others are served. */
-static void a_peer_that_does_not_read_harms_nobody(void **state)
+/* A peer floods the server and never reads. Its cost is bounded, and other peers are served. */
+static void peer_that_does_not_read_does_not_affect_others(void **state)
 {
     struct peer *deaf = peer_new(port);
     struct peer *good = peer_new(port);
@@ -1063,43 +1065,43 @@ int main(void)
         TEST(a_unary_call_is_answered),
         TEST(many_calls_at_once_are_all_answered),
         TEST(a_burst_of_any_length_is_answered),
-        TEST(the_first_answers_of_a_burst_do_not_wait_for_the_last),
+        TEST(first_replies_of_a_burst_do_not_wait_for_the_last),
         TEST(an_unknown_path_is_unimplemented),
-        TEST(what_is_not_grpc_gets_an_http_status),
+        TEST(non_grpc_request_gets_an_http_status),
         TEST(the_authority_may_be_the_path_of_a_socket),
         TEST(a_request_without_a_path_is_refused),
         TEST(compressed_requests_are_unimplemented),
         TEST(a_message_at_the_limit_passes_and_one_over_it_does_not),
-        TEST(a_request_cut_within_a_message_is_refused),
+        TEST(truncated_message_is_refused),
         TEST(a_unary_call_needs_exactly_one_message),
         TEST(request_bytes_may_come_one_by_one),
         TEST(a_header_list_over_the_limit_is_refused),
         TEST(unfinished_messages_of_a_connection_are_bounded),
         TEST(messages_that_were_delivered_are_not_held),
         TEST(a_peer_that_speaks_no_http2_is_dropped),
-        TEST(a_preface_cut_at_every_byte_and_lost_harms_nobody),
-        TEST(an_early_answer_is_followed_by_a_reset_without_error),
-        TEST(a_deadline_ends_the_call_and_tells_its_handler),
+        TEST(truncated_preface_does_not_affect_other_peers),
+        TEST(early_reply_is_followed_by_a_reset_with_no_error),
+        TEST(deadline_ends_the_call_and_notifies_its_handler),
         TEST(a_malformed_deadline_is_an_invalid_argument),
         TEST(a_reset_cancels_once_and_the_handler_still_finishes),
-        TEST(a_call_that_was_reset_hides_no_other_when_the_connection_is_lost),
+        TEST(lost_connection_cancels_open_calls_after_a_reset),
         TEST(a_lost_connection_cancels_calls_of_other_threads),
         TEST(messages_of_another_thread_come_in_order),
         TEST(file_parts_arrive_whole_and_are_released),
         TEST(memory_parts_arrive_whole_and_are_released),
         TEST(a_file_shorter_than_promised_is_data_loss),
         TEST(parts_are_released_when_the_connection_is_lost),
-        TEST(a_stream_is_told_when_its_queue_drains),
-        TEST(a_manual_window_is_given_back_by_the_handler_alone),
+        TEST(stream_is_notified_when_its_queue_drains),
+        TEST(manual_window_is_credited_only_by_the_handler),
         TEST(bidirectional_streams_echo),
         cmocka_unit_test(connections_over_the_limit_are_closed),
-        cmocka_unit_test(a_silent_peer_is_pinged_and_dropped_a_living_one_stays),
-        TEST(unavailable_refuses_all_but_the_excepted),
+        cmocka_unit_test(keepalive_drops_only_peers_that_ignore_pings),
+        TEST(unavailable_server_refuses_all_but_exempt_methods),
         TEST(stopping_lets_running_calls_end),
-        TEST(stopping_cancels_what_does_not_end),
-        TEST(a_port_in_use_is_told),
-        TEST(a_stale_socket_file_is_replaced_a_living_one_is_not),
-        TEST(a_peer_that_does_not_read_harms_nobody),
+        TEST(stopping_cancels_calls_after_the_grace_period),
+        TEST(port_in_use_is_reported),
+        TEST(only_a_stale_socket_file_is_replaced),
+        TEST(peer_that_does_not_read_does_not_affect_others),
     };
 
     (void)signal(SIGPIPE, SIG_IGN);
