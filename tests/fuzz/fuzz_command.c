@@ -1,6 +1,6 @@
 // libs: alx_decoders
-/* Commands as a peer or a journal might hold them, applied to one namespace that lives as long as the
- * fuzzer: whatever they say, the answer is a code. */
+/* Apply arbitrary commands, as a peer or a journal might supply them, to one namespace that lives
+ * as long as the fuzzer. Every command must yield a status code. */
 #include <stdlib.h>
 
 #include "common/base/log.h"
@@ -10,8 +10,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *input, size_t bytes);
 
 static struct namespace *ns;
 
-/* The root, so that there is something to change. */
-static void begin(void)
+/* Create the namespace and mount the root, so that commands have something to change. */
+static void init_namespace(void)
 {
     Alluxd__Journal__Command command = ALLUXD__JOURNAL__COMMAND__INIT;
     Alluxd__Journal__Mount mount = ALLUXD__JOURNAL__MOUNT__INIT;
@@ -46,11 +46,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *input, size_t bytes)
         return 0;
     }
     if (ns == NULL) {
-        begin();
+        init_namespace();
     }
     namespace_wrlock(ns);
     if (namespace_apply(ns, command, &result, &err) != ALX_OK && err.message[0] == '\0') {
-        abort(); /* an error without a sentence */
+        abort(); /* an error without a message */
     }
     namespace_wrunlock(ns);
     alluxd__journal__command__free_unpacked(command, NULL);

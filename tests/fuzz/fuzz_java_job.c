@@ -1,5 +1,5 @@
 // libs: alx_rpc
-/* What a client calls a serialised Java object: any bytes give a job or an error. */
+/* Fuzz the parser of serialised Java objects. Any input must yield a job or an error. */
 #include "common/base/assert.h"
 #include "common/rpc/server/java_job.h"
 

@@ -1,6 +1,6 @@
 // libs: alx_decoders
-/* An entry of the Raft log as it may lie on a damaged disk: magic and checksum are made right for half
- * of the inputs, so that what lies behind them is reached too. */
+/* Fuzz the decoder of Raft log entries, which may come from a damaged disk. Half of the inputs get
+ * a valid magic and checksum, so that the code behind those checks is reached too. */
 #include <string.h>
 
 #include "alluxd/journal.pb-c.h"

@@ -1,5 +1,5 @@
 // libs: alx_conf
-/* A site file is written by people and tools: any bytes give entries or an error. */
+/* Fuzz the site properties parser. Any input must yield entries or an error. */
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -9,8 +9,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static enum alx_code check(void *context, const char *key, const char *value, unsigned line,
-                           struct alx_error *err)
+static enum alx_code check_entry(void *context, const char *key, const char *value, unsigned line,
+                                 struct alx_error *err)
 {
     int64_t number;
 
@@ -29,7 +29,7 @@ static enum alx_code check(void *context, const char *key, const char *value, un
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct alx_error err = {0};
-    enum alx_code code = properties_parse((const char *)data, size, check, NULL, &err);
+    enum alx_code code = properties_parse((const char *)data, size, check_entry, NULL, &err);
 
     ALX_ASSERT(code == ALX_OK || code == ALX_INVALID_ARGUMENT);
     return 0;

@@ -1,7 +1,7 @@
 // libs: alx_rpc
-/* Raw bytes of a peer into a server's connection: one socket pair a run, and the server must be
- * rid of the connection and its calls when the peer is gone. The first byte chooses how the rest is
- * cut into writes. */
+/* Feed raw bytes into a server connection, using one socket pair per run. The server must release
+ * the connection and its calls once the peer is gone. The first byte selects how the rest is split
+ * into writes. */
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -79,12 +79,12 @@ static void open_server(void)
     rpc_version_add_service(server, versions);
 }
 
-/* Until the server has closed its end; what it sends is thrown away. */
+/* Read and discard data until the server closes its end. */
 static void read_all(int fd)
 {
-    uint8_t thrown[4096];
+    uint8_t discarded[4096];
 
-    while (recv(fd, thrown, sizeof(thrown), 0) > 0) {
+    while (recv(fd, discarded, sizeof(discarded), 0) > 0) {
     }
 }
 
@@ -92,7 +92,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 {
     static const uint8_t preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0";
     int fds[2];
-    size_t cut;
+    size_t chunk_bytes;
     int rc;
 
     if (bytes == 0) {
@@ -104,14 +104,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     rc = socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, fds);
     ALX_ASSERT(rc == 0);
     server_adopt(server, fds[1]);
-    cut = data[0] == 0 ? bytes : data[0];
-    if ((data[0] & 1) != 0) { /* else the whole greeting is the fuzzer's, too */
+    chunk_bytes = data[0] == 0 ? bytes : data[0];
+    if ((data[0] & 1) != 0) { /* otherwise the fuzzer supplies the preface too */
         (void)send(fds[0], preface, sizeof(preface), MSG_NOSIGNAL);
     }
-    for (size_t at = 1; at < bytes; at += cut) {
+    for (size_t at = 1; at < bytes; at += chunk_bytes) {
         size_t left = bytes - at;
 
-        (void)send(fds[0], data + at, left < cut ? left : cut, MSG_NOSIGNAL);
+        (void)send(fds[0], data + at, left < chunk_bytes ? left : chunk_bytes, MSG_NOSIGNAL);
     }
     (void)shutdown(fds[0], SHUT_WR);
     rc = fcntl(fds[0], F_SETFL, 0);

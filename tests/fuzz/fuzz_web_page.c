@@ -1,5 +1,6 @@
 // libs: alx_ufs
-/* The page that lists a directory comes from a server of somebody else: any bytes give names, or none. */
+/* Fuzz the parser of directory listing pages, which come from an untrusted server. Any input must
+ * yield zero or more valid names. */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,7 +10,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 
-static bool check(void *context, const char *name, bool is_directory)
+static bool check_name(void *context, const char *name, bool is_directory)
 {
     (void)context;
     (void)is_directory;
@@ -27,7 +28,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     if (html != NULL) {
         memcpy(html, data, bytes);
         html[bytes] = '\0';
-        (void)web_page_read(html, "/a/", &marks, check, NULL);
+        (void)web_page_read(html, "/a/", &marks, check_name, NULL);
     }
     free(html);
     return 0;

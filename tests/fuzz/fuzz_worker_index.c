@@ -1,6 +1,6 @@
 // libs: alx_decoders
-/* The index record of a cached file: whatever bytes the disk gives back. The checksum is also made
- * right, so that the checks behind it are reached. */
+/* Fuzz the decoder of a cached file's index record. Each input is also tried with a valid checksum,
+ * so that the later checks are reached. */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +17,7 @@ static void decode(const uint8_t *data, size_t bytes)
     struct alx_error err = {0};
 
     if (record_decode(data, bytes, &storage, &record, &err) == ALX_OK) {
-        /* What was accepted is encoded to the same bytes, but for bits behind the last page. */
+        /* An accepted record encodes to the same bytes, except for bits past the last page. */
         if (!record_encode(&record, &again) || again.length_bytes != bytes) {
             abort();
         }

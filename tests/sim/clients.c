@@ -1,6 +1,6 @@
 #include "cluster.h"
 
-#define RETRY_MIN_MS 40u /* without an answer, another master is asked */
+#define RETRY_MIN_MS 40u /* without a reply, the client retries on another master */
 #define RETRY_MAX_MS 400u
 
 static uint32_t short_id(uint64_t inode_id)
@@ -14,7 +14,7 @@ void clients_reply(struct cluster *cluster, size_t client_at, uint32_t attempt,
     struct client *client = &cluster->clients[client_at];
 
     if (attempt != client->attempt || !client->busy ||
-        world_draw(cluster->world, 20) == 0) { /* lost on its way */
+        world_draw(cluster->world, 20) == 0) { /* the reply is lost */
         return;
     }
     client->reply = client->action;
@@ -27,7 +27,7 @@ void clients_reply(struct cluster *cluster, size_t client_at, uint32_t attempt,
     client->reply_ms = world_now_ms(cluster->world) + 1 + world_draw(cluster->world, 5);
 }
 
-static void ask(struct cluster *cluster, struct client *client)
+static void send_request(struct cluster *cluster, struct client *client)
 {
     uint64_t now_ms = world_now_ms(cluster->world);
 
@@ -41,7 +41,7 @@ static void ask(struct cluster *cluster, struct client *client)
         now_ms + RETRY_MIN_MS + world_draw(cluster->world, RETRY_MAX_MS - RETRY_MIN_MS);
 }
 
-static void begin(struct cluster *cluster, struct client *client)
+static void begin_operation(struct cluster *cluster, struct client *client)
 {
     struct world *world = cluster->world;
     struct action *action = &client->action;
@@ -49,7 +49,7 @@ static void begin(struct cluster *cluster, struct client *client)
     *action = (struct action){.asked_ms = world_now_ms(world),
                               .at = (uint8_t)world_draw(world, HISTORY_PLACES)};
     action->kind = (enum action_kind)world_draw(world, 4);
-    if (action->at % (1 + HISTORY_NAMES) == 0) { /* directories come and go more rarely */
+    if (action->at % (1 + HISTORY_NAMES) == 0) { /* delete directories less often */
         action->kind = world_draw(world, 8) == 0     ? ACTION_DELETE
                        : action->kind == ACTION_LOOK ? ACTION_LOOK
                                                      : ACTION_CREATE;
@@ -63,11 +63,11 @@ static void begin(struct cluster *cluster, struct client *client)
     }
     client->operation = ++cluster->operations;
     client->busy = true;
-    ask(cluster, client);
+    send_request(cluster, client);
 }
 
-/* Of the blocks that it wrote, those of attempts that came to nothing are given up. */
-static void end(struct cluster *cluster, size_t at)
+/* Record the completed operation and discard the blocks written by its failed attempts. */
+static void end_operation(struct cluster *cluster, size_t at)
 {
     struct client *client = &cluster->clients[at];
     uint64_t now_ms = world_now_ms(cluster->world);
@@ -83,7 +83,7 @@ static void end(struct cluster *cluster, size_t at)
     client->think_ms = now_ms + world_draw(cluster->world, 10);
 }
 
-static void run(struct cluster *cluster, size_t at)
+static void run_client(struct cluster *cluster, size_t at)
 {
     struct client *client = &cluster->clients[at];
     struct node *node = world_node(cluster->world, client->master);
@@ -91,7 +91,7 @@ static void run(struct cluster *cluster, size_t at)
 
     if (!client->busy) {
         if (cluster->operations < cluster->wanted && now_ms >= client->think_ms) {
-            begin(cluster, client);
+            begin_operation(cluster, client);
         }
         return;
     }
@@ -104,19 +104,19 @@ static void run(struct cluster *cluster, size_t at)
     if (client->reply_ms != 0 && now_ms >= client->reply_ms) {
         client->reply_ms = 0;
         if (client->reply_attempt == client->attempt) {
-            end(cluster, at);
+            end_operation(cluster, at);
             return;
         }
     }
     if (now_ms >= client->retry_ms) {
-        ask(cluster, client);
+        send_request(cluster, client);
     }
 }
 
 void clients_run(struct cluster *cluster)
 {
     for (size_t i = 0; i < HISTORY_CLIENTS; i++) {
-        run(cluster, i);
+        run_client(cluster, i);
     }
 }
 

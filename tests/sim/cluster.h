@@ -1,10 +1,10 @@
-/* Masters with a namespace and the block master, workers, and clients, over world.h.
+/* Simulated masters (namespace and block master), workers and clients, built on world.h.
  *
- *   masters.c  the state machine on the log; what the leader answers and looks after
- *   workers.c  who holds the data: registrations, heartbeats, lost disks
- *   clients.c  who asks, and repeats what nobody answered
+ *   masters.c  the state machine, the leader's request handling and its upkeep
+ *   workers.c  block holders: registrations, heartbeats, lost disks
+ *   clients.c  requests and retries
  *
- * A client that creates a file writes its one block to a worker first, as the mount does. */
+ * To create a file, a client first writes its single block to a worker, as the mount does. */
 #ifndef TEST_SIM_CLUSTER_H
 #define TEST_SIM_CLUSTER_H
 
@@ -19,23 +19,23 @@
 #include "master/upkeep/lost_files.h"
 
 #define CLUSTER_WORKERS 3u
-#define PENDING_MAX 64u      /* changes of one master that wait to be committed */
-#define ATTEMPTS_MAX 64u     /* blocks that a client wrote for one file */
-#define WORKER_LOST_MS 2000u /* a silent worker is lost */
-#define CALM_MS 8000u        /* without faults: then everybody knows everything */
+#define PENDING_MAX 64u      /* uncommitted changes per master */
+#define ATTEMPTS_MAX 64u     /* blocks that a client may write for one file */
+#define WORKER_LOST_MS 2000u /* a worker that is silent this long is lost */
+#define CALM_MS 8000u        /* fault-free time after which all nodes have converged */
 
-/* Bugs, to see that they are found. */
+/* Bugs injected to verify that the simulation detects them. */
 enum plant {
     PLANT_NONE,
-    PLANT_READ_WITHOUT_LEASE, /* a master that leads no more answers from its old namespace */
-    PLANT_ANSWER_TOO_EARLY,   /* before the change is committed */
-    PLANT_FORGET_OPERATIONS,  /* what is repeated is done again */
-    PLANT_TRUST_PREDECESSOR,  /* a new leader looks for no loss from before its time */
+    PLANT_READ_WITHOUT_LEASE, /* a deposed leader serves reads from its stale namespace */
+    PLANT_ANSWER_TOO_EARLY,   /* reply before the change is committed */
+    PLANT_FORGET_OPERATIONS,  /* a retried operation is applied again */
+    PLANT_TRUST_PREDECESSOR,  /* a new leader ignores losses from before its term */
     PLANTS,
 };
 
 struct pending {
-    uint64_t index, term; /* of its entry; 0: free */
+    uint64_t index, term; /* of the log entry; 0: the slot is free */
     size_t client;
     uint32_t attempt;
 };
@@ -45,53 +45,53 @@ struct master { /* node->machine */
     struct namespace *ns;
     struct block_master *blocks;
     struct lost_files lost;
-    struct delegations *delegations; /* for the containers of files */
+    struct delegations *delegations; /* allocates containers for files */
     uint64_t containers_index,
-        containers_term; /* of the entry that brings more; 0: none is asked for */
+        containers_term; /* of the entry that reserves more containers; 0: none is pending */
     struct sim_clock clock;
     struct pending pending[PENDING_MAX];
     bool leads;
-    uint64_t workers_due_ms, lost_due_ms, integrity_due_ms; /* its upkeep */
+    uint64_t workers_due_ms, lost_due_ms, integrity_due_ms; /* next upkeep runs */
 };
 
-/* The only one of its file. */
+/* The only block of a file. */
 struct block {
     struct block *next;
     uint64_t container;
     size_t worker;
-    bool kept;        /* the file exists: the masters are told of it */
-    uint64_t gone_ms; /* 0: it is there */
+    bool kept;        /* the file exists, so the block is reported to the masters */
+    uint64_t gone_ms; /* when the block was lost; 0: it is present */
 };
 
-/* A worker with one master: one call at a time. */
+/* A worker's session with one master. At most one call is in flight. */
 struct standing {
     enum { REGISTERS, LISTED, LISTS, BEATS, BEATEN } phase;
     uint64_t due_ms;
-    struct map untold, telling; /* blocks that came or went, by container */
-    int64_t *list;              /* of the registration under way; owned */
+    struct map untold, telling; /* added and removed blocks, by container */
+    int64_t *list;              /* blocks of the registration in progress; owned */
     size_t list_count;
     struct block_registration *registration;
 };
 
 struct worker {
     bool up;
-    uint32_t cut; /* masters that it cannot reach, by bit */
-    int64_t id;   /* the same at every master; 0: unknown so far */
+    uint32_t cut; /* bit mask of unreachable masters */
+    int64_t id;   /* the same on every master; 0: not assigned yet */
     struct map blocks;
     struct standing standings[WORLD_NODES_MAX];
 };
 
 struct client {
-    struct action action; /* at hand */
-    uint64_t operation;   /* its number; the same when it is repeated */
+    struct action action; /* the current one */
+    uint64_t operation;   /* operation id; unchanged on retry */
     uint32_t attempt;
-    size_t master; /* who is asked */
+    size_t master; /* target of the request */
     bool busy;
-    uint64_t request_ms, reply_ms; /* when it arrives; 0: none is on its way */
+    uint64_t request_ms, reply_ms; /* arrival times; 0: not in flight */
     struct action reply;
     uint32_t reply_attempt;
     uint64_t retry_ms, think_ms;
-    struct block *written[ATTEMPTS_MAX]; /* for the file that it creates */
+    struct block *written[ATTEMPTS_MAX]; /* for the file being created */
     size_t written_count;
 };
 
@@ -99,32 +99,33 @@ struct cluster {
     struct world *world;
     struct client clients[HISTORY_CLIENTS];
     struct worker workers[CLUSTER_WORKERS];
-    struct block *blocks; /* all there ever were */
+    struct block *blocks; /* every block ever written */
     struct history history;
     uint64_t operations, wanted;
-    uint64_t *hashes; /* of the namespace, by index of the log / HASH_ENTRIES */
+    uint64_t *hashes; /* namespace hashes, by log index / HASH_ENTRIES */
     size_t hash_count;
-    struct arena *arena; /* of one call */
+    struct arena *arena; /* reset for each call */
     enum plant plant;
-    bool violated; /* with a plant: found */
+    bool violated; /* the injected bug was detected */
 };
 
 static inline struct cluster *cluster_of(const struct node *node)
 {
     return world_context(node->world);
 }
-/* With a plant it is noted, else the end. */
+/* Record a violation. Fails the test unless a bug was injected. */
 void cluster_violation(struct cluster *cluster, const char *what);
 
 /* ---------------------------------------------------------------- masters.c */
 
 extern const struct world_machine masters_machine;
-/* The first change: the root. */
+/* Propose the first change, which mounts the root. */
 void masters_make_root(struct cluster *cluster);
 void masters_on_request(struct node *node, size_t client);
-/* Upkeep, a millisecond of it. */
+/* Run one millisecond of upkeep. */
 void masters_run(struct cluster *cluster);
-/* After CALM_MS: every master knows where each block is, and what is lost is LOST. */
+/* Check that every master knows each block's location and that lost files are LOST. Call it after
+ * CALM_MS without faults. */
 void masters_check_blocks(struct cluster *cluster);
 
 /* ---------------------------------------------------------------- workers.c */
@@ -132,11 +133,11 @@ void masters_check_blocks(struct cluster *cluster);
 void workers_start(struct cluster *cluster);
 void workers_free(struct cluster *cluster);
 void workers_run(struct cluster *cluster);
-/* Write a file's block to any worker; NULL: none is up. */
+/* Write a file's block to a random worker. Returns NULL if that worker is down. */
 struct block *workers_write(struct cluster *cluster, uint64_t container);
-/* The file exists (@kept), or will never. */
+/* Keep the block if its file was created (@kept), otherwise discard it. */
 void workers_settle_block(struct cluster *cluster, struct block *block, bool kept);
-/* The process of this master ends: what was registering is broken off. */
+/* Abort the registrations in progress with @node, whose process is exiting. */
 void workers_leave(struct cluster *cluster, struct node *node);
 void workers_cause_trouble(struct cluster *cluster);
 void workers_end_trouble(struct cluster *cluster);
@@ -145,7 +146,7 @@ void workers_end_trouble(struct cluster *cluster);
 
 void clients_run(struct cluster *cluster);
 bool clients_are_idle(const struct cluster *cluster);
-/* A master answers; it may be lost on its way. */
+/* Send a master's reply to a client. The reply may be lost. */
 void clients_reply(struct cluster *cluster, size_t client, uint32_t attempt, enum outcome outcome,
                    uint64_t inode_id);
 

@@ -1,18 +1,18 @@
-/* What goes wrong, at random, and how it ends. */
+/* Random fault injection and recovery. */
 #include "world_internal.h"
 
-#define WALL_JUMP_MS 100000000u /* a day and more, either way */
+#define WALL_JUMP_MS 100000000u /* more than a day, in either direction */
 
-static bool all_is_well(struct world *world)
+static bool all_nodes_healthy(struct world *world)
 {
-    bool well = world->acked > 10;
+    bool healthy = world->acked > 10;
 
     for (size_t i = 0; i < world->options.nodes; i++) {
         const struct node *node = &world->nodes[i];
 
-        well &= node_works(node) && node->quorum.joined;
+        healthy &= node_works(node) && node->quorum.joined;
     }
-    return well;
+    return healthy;
 }
 
 void world_end_trouble(struct world *world)
@@ -29,8 +29,8 @@ void world_end_trouble(struct world *world)
     }
 }
 
-/* Two sides that do not hear each other, or any links, in one direction each. */
-static void cut_links(struct world *world)
+/* Partition the nodes into two sides, or block random one-way links. */
+static void block_links(struct world *world)
 {
     uint64_t side = world_draw(world, 1u << (world->options.nodes + 1));
 
@@ -65,10 +65,10 @@ void world_cause_trouble(struct world *world)
         world->delay_ms = 1 + (uint32_t)world_draw(world, 200);
         break;
     case 4:
-        cut_links(world);
+        block_links(world);
         break;
-    case 5: /* a disk is lost: one, while the others are well */
-        if (all_is_well(world)) {
+    case 5: /* lose one disk, only while all nodes are healthy */
+        if (all_nodes_healthy(world)) {
             node_format(node, &members);
         }
         break;
@@ -77,11 +77,11 @@ void world_cause_trouble(struct world *world)
             quorum_transfer(&leader->quorum, node->id, node_clock_ms(leader));
         }
         break;
-    case 7: /* a disk that is full or broken, now and then or for good */
+    case 7: /* a full or broken disk, intermittent or permanent */
         node->private->refusals =
             (uint32_t)world_draw(world, 3) == 0 ? 1000 : 1 + (uint32_t)world_draw(world, 100);
         break;
-    case 8: /* the clock that people set */
+    case 8: /* step the wall clock */
         node->private->wall_ms = (int64_t)world_draw(world, 2 * WALL_JUMP_MS) - WALL_JUMP_MS;
         break;
     default:

@@ -11,12 +11,12 @@
 
 #define PLACES_OF_ONE (1u + HISTORY_NAMES)
 
-/* Positions of the clients and the ids at the places. Compared as bytes: without gaps. */
+/* Each client's position and the id at each place. Hashed as bytes, so it must have no padding. */
 struct state {
     uint32_t done[HISTORY_CLIENTS];
     uint32_t ids[HISTORY_PLACES];
 };
-static_assert(sizeof(struct state) == 4 * (HISTORY_CLIENTS + HISTORY_PLACES), "no gaps");
+static_assert(sizeof(struct state) == 4 * (HISTORY_CLIENTS + HISTORY_PLACES), "no padding");
 
 void history_add(struct history *history, size_t client, const struct action *action)
 {
@@ -38,7 +38,7 @@ void history_deinit(struct history *history)
     *history = (struct history){0};
 }
 
-/* ---------------------------------------------------------------- the single copy */
+/* ---------------------------------------------------------------- the sequential model */
 
 static bool is_directory(unsigned place)
 {
@@ -50,8 +50,8 @@ static unsigned directory_of(unsigned place)
     return place - place % PLACES_OF_ONE;
 }
 
-/* False: it could not have answered like this. */
-static bool act(uint32_t ids[HISTORY_PLACES], const struct action *action)
+/* Apply @action to the model. Returns false if the model's result differs from the recorded one. */
+static bool apply_action(uint32_t ids[HISTORY_PLACES], const struct action *action)
 {
     uint32_t *at = &ids[action->at];
     bool parent = is_directory(action->at) || ids[directory_of(action->at)] != 0;
@@ -85,7 +85,8 @@ static bool act(uint32_t ids[HISTORY_PLACES], const struct action *action)
 
 struct search {
     const struct history *history;
-    struct map seen; /* hashes of states: two that collide hide one way, never make one */
+    /* hashes of visited states; a collision may hide a valid order but never invents one */
+    struct map seen;
     struct state *stack;
     size_t depth, capacity;
     uint64_t best;
@@ -136,7 +137,8 @@ static bool is_end(const struct history *history, const struct state *state)
     return true;
 }
 
-/* Each operation that may be the next one: asked before any other of those left was answered. */
+/* Push each operation that may come next, that is, each one invoked before any remaining operation
+ * returned. */
 static void expand(struct search *search, const struct state *state)
 {
     uint64_t first_answer_ms = UINT64_MAX;
@@ -152,7 +154,8 @@ static void expand(struct search *search, const struct state *state)
         const struct action *action = next_of(search->history, state, i);
         struct state next = *state;
 
-        if (action != NULL && action->asked_ms <= first_answer_ms && act(next.ids, action)) {
+        if (action != NULL && action->asked_ms <= first_answer_ms &&
+            apply_action(next.ids, action)) {
             next.done[i]++;
             push(search, &next);
         }
@@ -181,7 +184,7 @@ bool history_is_linearizable(const struct history *history, size_t out_deepest[H
 
 /* ---------------------------------------------------------------- messages */
 
-static void say_place(unsigned place, char out[16])
+static void format_place(unsigned place, char out[16])
 {
     if (is_directory(place)) {
         (void)snprintf(out, 16, "d%u", place / PLACES_OF_ONE);
@@ -196,8 +199,8 @@ void action_say(const struct action *action, size_t client, char *out, size_t by
     static const char *const outcomes[] = {"ok", "not found", "exists"};
     char at[16], to[16];
 
-    say_place(action->at, at);
-    say_place(action->to, to);
+    format_place(action->at, at);
+    format_place(action->to, to);
     (void)snprintf(out, bytes,
                    "client %zu: %s %s%s%s -> %s, id %" PRIu32 " (%" PRIu64 " .. %" PRIu64 " ms)",
                    client, kinds[action->kind], at, action->kind == ACTION_RENAME ? " to " : "",

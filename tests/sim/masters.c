@@ -9,14 +9,14 @@
 #include "common/base/path.h"
 #include "master/journal/disk/journal_entry.h"
 
-#define HASH_ENTRIES 50u /* namespaces are compared so often */
+#define HASH_ENTRIES 50u /* entries between namespace comparisons */
 #define WORKERS_MS 200u
-#define LOST_FILES_MS 1000u /* longer than a change waits for a leader that is none any more */
+#define LOST_FILES_MS 1000u /* longer than a change can wait on a deposed leader */
 #define INTEGRITY_MS 2000u
 #define WORKER_FORGOTTEN_MS 20000u
 #define BLOCK_BYTES 65536u
 #define CONTAINERS_STRETCH 50u
-/* A location outlives its block so long at most: its worker died, and this master stood still. */
+/* Maximum age of a stale location: the worker died and this master was paused. */
 #define STALE_MS (WORKER_LOST_MS + 3 * WORKERS_MS)
 
 /* ---------------------------------------------------------------- commands */
@@ -50,7 +50,7 @@ static bool look_up(struct namespace *ns, const char *path, struct namespace_loo
     return out->found;
 }
 
-/* One command as an entry of the journal. */
+/* Propose @command as one journal entry. */
 static bool propose(struct node *node, const Alluxd__Journal__Command *command, uint64_t *out_index)
 {
     size_t bytes = alluxd__journal__command__get_packed_size(command);
@@ -104,7 +104,7 @@ static void command_init(struct command *command, const struct node *node, uint6
     command->command.operation_low = ~operation;
 }
 
-/* But for the container. */
+/* Fill in a create command, except for the container. */
 static void fill_create(struct command *command, unsigned place, uint64_t parent_id)
 {
     Alluxd__Journal__NewInode *inode = &command->inode;
@@ -155,9 +155,9 @@ static void fill_rename(struct command *command, const struct inode_view *inode,
     command->command.rename = rename;
 }
 
-/* ---------------------------------------------------------------- where blocks are */
+/* ---------------------------------------------------------------- block locations */
 
-/* The worker's block of a file; NULL: it has none, and had none for a while. */
+/* Return the worker's block of a file, or NULL if it has had none for STALE_MS. */
 static const struct block *find_block(const struct cluster *cluster, int64_t worker_id,
                                       uint64_t container)
 {
@@ -171,7 +171,8 @@ static const struct block *find_block(const struct cluster *cluster, int64_t wor
     return NULL;
 }
 
-/* What a client is told with a file: workers that have its block, or had it until a moment ago. */
+/* Check that the locations given to a client name only workers that have the file's block or had it
+ * recently. */
 static void check_locations(struct node *node, uint64_t file_id)
 {
     struct cluster *cluster = cluster_of(node);
@@ -193,24 +194,26 @@ static void check_locations(struct node *node, uint64_t file_id)
     }
 }
 
-/* Has a worker that is up what @master says of this file, and is it LOST if none has? */
+/* Check that @master's replica count for @file matches the workers, and that the file is LOST
+ * exactly if no worker has it. */
 static void check_file(struct cluster *cluster, struct master *master,
                        const struct inode_view *file)
 {
-    unsigned told =
+    unsigned reported =
         block_master_presence(master->blocks, id_block(id_container(file->id), 0)).replica_count;
-    unsigned there = 0;
+    unsigned actual = 0;
 
     for (size_t i = 0; i < CLUSTER_WORKERS; i++) {
-        there += map_get(&cluster->workers[i].blocks, id_container(file->id)) != NULL;
+        actual += map_get(&cluster->workers[i].blocks, id_container(file->id)) != NULL;
     }
-    if (told != there) {
-        cluster_violation(cluster, there > told ? "a master does not know where a block is"
-                                                : "a master believes in a block that is gone");
+    if (reported != actual) {
+        cluster_violation(cluster, actual > reported
+                                       ? "a master does not know where a block is"
+                                       : "a master lists a replica that no longer exists");
     }
-    if (file->persistence != (there > 0 ? INODE_NOT_PERSISTED : INODE_LOST)) {
-        cluster_violation(cluster, there > 0 ? "a file is LOST, and a worker has it"
-                                             : "a file is gone with its worker, and not LOST");
+    if (file->persistence != (actual > 0 ? INODE_NOT_PERSISTED : INODE_LOST)) {
+        cluster_violation(cluster, actual > 0 ? "a file is LOST, but a worker has it"
+                                              : "no worker has a file, but it is not LOST");
     }
 }
 
@@ -235,15 +238,16 @@ void masters_check_blocks(struct cluster *cluster)
         blocks += cluster->workers[i].blocks.count;
     }
     if (blocks != files) {
-        cluster_violation(cluster, "a worker keeps a block of no file");
+        cluster_violation(cluster, "a worker keeps an orphaned block");
     }
 }
 
 /* ---------------------------------------------------------------- requests */
 
-/* Fills in the change. False: @out_outcome is the answer already. */
-static bool plan(struct namespace *ns, const struct action *action, struct command *command,
-                 enum outcome *out_outcome, uint64_t *out_id)
+/* Build the command for @action. Returns false if none is needed; @out_outcome is then the
+ * reply. */
+static bool plan_command(struct namespace *ns, const struct action *action, struct command *command,
+                         enum outcome *out_outcome, uint64_t *out_id)
 {
     struct namespace_lookup at, parent, to;
     char path[32], to_path[32], parent_path[32];
@@ -282,8 +286,8 @@ static bool plan(struct namespace *ns, const struct action *action, struct comma
     return true;
 }
 
-/* The client's data lie on a worker, and this master knows it, before the file exists: as with
- * MakeFile, the container was given to the client before. */
+/* Write the block to a worker and commit it on this master before the file exists. As with
+ * MakeFile, the client was given the container in advance. */
 static bool write_block(struct node *node, struct client *client, uint64_t container)
 {
     struct cluster *cluster = cluster_of(node);
@@ -301,8 +305,8 @@ static bool write_block(struct node *node, struct client *client, uint64_t conta
     return block_master_commit(master->blocks, &commit, &err) == ALX_OK;
 }
 
-/* False: UNAVAILABLE. */
-static bool make_ready(struct node *node, struct client *client, struct command *command)
+/* For a create, allocate the container and write the block. Returns false for UNAVAILABLE. */
+static bool prepare_create(struct node *node, struct client *client, struct command *command)
 {
     struct master *master = node->machine;
     Alluxd__Journal__NewInode *inode = &command->inode;
@@ -316,7 +320,7 @@ static bool make_ready(struct node *node, struct client *client, struct command 
            (inode->container != 0 && write_block(node, client, inode->container));
 }
 
-static void remember(struct node *node, uint64_t index, size_t client)
+static void add_pending(struct node *node, uint64_t index, size_t client)
 {
     struct master *master = node->machine;
 
@@ -330,7 +334,7 @@ static void remember(struct node *node, uint64_t index, size_t client)
             return;
         }
     }
-    /* Too many wait: this one is not answered, and asks again. */
+    /* Too many changes are pending. The client gets no reply and retries. */
 }
 
 void masters_on_request(struct node *node, size_t client_at)
@@ -345,7 +349,7 @@ void masters_on_request(struct node *node, size_t client_at)
     uint64_t id = 0, index;
 
     if (!may_answer) {
-        return; /* it would name another; asking again finds one, too */
+        return; /* a real master would redirect; a retry finds the leader too */
     }
     if (client->action.kind != ACTION_LOOK && cluster->plant != PLANT_FORGET_OPERATIONS &&
         namespace_operation_done(master->ns, client->operation, ~client->operation, &id)) {
@@ -356,22 +360,23 @@ void masters_on_request(struct node *node, size_t client_at)
     if (cluster->plant == PLANT_FORGET_OPERATIONS) {
         command.command.operation_high = command.command.operation_low = 0;
     }
-    if (!plan(master->ns, &client->action, &command, &outcome, &id)) {
+    if (!plan_command(master->ns, &client->action, &command, &outcome, &id)) {
         check_locations(node, id);
         clients_reply(cluster, client_at, client->attempt, outcome, id);
-    } else if (make_ready(node, client, &command) && propose(node, &command.command, &index)) {
+    } else if (prepare_create(node, client, &command) && propose(node, &command.command, &index)) {
         if (cluster->plant == PLANT_ANSWER_TOO_EARLY) {
             clients_reply(cluster, client_at, client->attempt, OUTCOME_OK,
                           id_directory(command.inode.container));
         } else {
-            remember(node, index, client_at);
+            add_pending(node, index, client_at);
         }
     }
 }
 
 /* ---------------------------------------------------------------- the state machine */
 
-/* What the tree came to before the change was applied decides, not what it was when planned. */
+/* Map the result of applying a change to an outcome. The tree at apply time decides it, not the
+ * tree at planning time. */
 static bool outcome_of(enum alx_code code, enum outcome *out)
 {
     switch (code) {
@@ -384,12 +389,12 @@ static bool outcome_of(enum alx_code code, enum outcome *out)
     case ALX_NOT_FOUND:
     case ALX_ABORTED:
     default:
-        return false; /* look again: the client asks anew */
+        return false; /* no reply, so the client retries */
     }
 }
 
-static void answer(struct node *node, uint64_t index, uint64_t term, enum alx_code code,
-                   const struct namespace_result *result)
+static void reply_to_pending(struct node *node, uint64_t index, uint64_t term, enum alx_code code,
+                             const struct namespace_result *result)
 {
     struct master *master = node->machine;
     enum outcome outcome;
@@ -400,7 +405,7 @@ static void answer(struct node *node, uint64_t index, uint64_t term, enum alx_co
         if (pending->index != index) {
             continue;
         }
-        /* Another leader's entry may have taken the place. */
+        /* Another leader's entry may have replaced this one. */
         if (pending->term == term && outcome_of(code, &outcome)) {
             clients_reply(cluster_of(node), pending->client, pending->attempt, outcome, result->id);
         }
@@ -408,7 +413,7 @@ static void answer(struct node *node, uint64_t index, uint64_t term, enum alx_co
     }
 }
 
-/* The leader's containers are there, or another's entry has taken the place of that one. */
+/* Add the reserved containers, unless another leader's entry replaced the reservation. */
 static void take_containers(struct master *master, uint64_t index, uint64_t term,
                             const struct namespace_result *result)
 {
@@ -421,7 +426,7 @@ static void take_containers(struct master *master, uint64_t index, uint64_t term
     master->containers_index = 0;
 }
 
-static void compare(struct node *node, uint64_t index)
+static void compare_namespaces(struct node *node, uint64_t index)
 {
     struct cluster *cluster = cluster_of(node);
     struct master *master = node->machine;
@@ -467,10 +472,10 @@ static void machine_apply(struct node *node, uint64_t index, uint64_t term, cons
         code = namespace_apply(master->ns, command, &result, &err);
         namespace_wrunlock(master->ns);
         alluxd__journal__command__free_unpacked(command, NULL);
-        answer(node, index, term, code, &result);
+        reply_to_pending(node, index, term, code, &result);
         take_containers(master, index, term, &result);
     }
-    compare(node, index);
+    compare_namespaces(node, index);
 }
 
 static bool save_sink(void *context, const void *data, size_t bytes)
@@ -586,7 +591,7 @@ const struct world_machine masters_machine = {machine_start, machine_stop, machi
 
 /* ---------------------------------------------------------------- upkeep */
 
-static void bring_containers(struct master *master)
+static void reserve_containers(struct master *master)
 {
     struct command command;
 
@@ -611,8 +616,8 @@ static bool is_due(uint64_t *due_ms, uint64_t now_ms, uint64_t interval_ms)
     return due;
 }
 
-/* As master/upkeep/leadership.c and master/upkeep/upkeep.c. */
-static void look_after(struct master *master, enum plant plant)
+/* Mirrors master/upkeep/leadership.c and master/upkeep/upkeep.c. */
+static void run_upkeep(struct master *master, enum plant plant)
 {
     struct node *node = master->node;
     uint64_t now_ms = node_clock_ms(node);
@@ -624,7 +629,7 @@ static void look_after(struct master *master, enum plant plant)
         master->containers_index = 0;
     }
     if (leads) {
-        bring_containers(master);
+        reserve_containers(master);
     }
     master->leads = leads;
     if (is_due(&master->workers_due_ms, now_ms, WORKERS_MS)) {
@@ -646,7 +651,7 @@ void masters_run(struct cluster *cluster)
         struct node *node = world_node(cluster->world, i);
 
         if (node->up && !node->paused) {
-            look_after(node->machine, cluster->plant);
+            run_upkeep(node->machine, cluster->plant);
         }
     }
 }

@@ -1,22 +1,21 @@
-/* One master's journal: a log on a disk that may refuse, and its life.
+/* One master's journal: its log on a disk that may fail, and its lifecycle.
  *
- * As in master/journal/journal_raft.c, a write that fails closes the journal, which opens itself
- * again and goes on from what the disk has; the state machine lives on meanwhile. Whatever was being
- * written when the process dies, or when the disk refuses, is there in part, as reading the segments
- * back leaves it (test_storage.c has those). */
+ * As in master/journal/journal_raft.c, a failed write closes the journal, which then reopens from
+ * the state on disk. The state machine keeps running meanwhile. A write interrupted by a crash or a
+ * disk error survives in part, as it does when real segments are recovered (see test_storage.c). */
 #include "world_internal.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define KEPT 40u /* entries in memory behind the applied ones */
+#define KEPT 40u /* applied entries kept in memory */
 #define CHECKPOINT_ENTRIES 500u
 #define ELECTION_MIN_MS 300u
 #define ELECTION_MAX_MS 600u
 #define HEARTBEAT_MS 60u
-#define WRITE_MS 6u    /* one takes up to */
-#define REOPEN_MS 50u  /* a closed journal is opened again within */
-#define RETRY_MS 1000u /* when the disk does not even let it open */
+#define WRITE_MS 6u    /* maximum duration of a write */
+#define REOPEN_MS 50u  /* maximum delay before a closed journal reopens */
+#define RETRY_MS 1000u /* retry delay if reopening fails */
 
 bool node_works(const struct node *node)
 {
@@ -42,8 +41,8 @@ int64_t node_wall_ms(const struct node *node)
 
 /* ---------------------------------------------------------------- the disk */
 
-/* Then the journal is closed at the end of the event at hand. */
-static bool refuses(struct node *node)
+/* Decide whether this disk operation fails. If so, the journal closes after the current event. */
+static bool disk_fails(struct node *node)
 {
     struct node_private *private = node->private;
 
@@ -51,41 +50,41 @@ static bool refuses(struct node *node)
     return private->failing;
 }
 
-/* What was refused may be there all the same. */
-static bool is_there(struct node *node, bool refused)
+/* Return true if the write reached the disk. A failed write may still have done so. */
+static bool reached_disk(struct node *node, bool failed)
 {
-    return !refused || world_draw(node->world, 2) == 0;
+    return !failed || world_draw(node->world, 2) == 0;
 }
 
 bool node_save_vote(void *context, uint64_t term, uint64_t voted_for)
 {
     struct node *node = context;
     struct disk *disk = &node->private->disk;
-    bool refused = refuses(node);
+    bool failed = disk_fails(node);
 
     WORLD_CHECK(node->world,
                 term > disk->term ||
                     (term == disk->term && (disk->voted_for == 0 || disk->voted_for == voted_for)));
-    if (!is_there(node, refused)) {
+    if (!reached_disk(node, failed)) {
         return false;
     }
     if (term > disk->term) { /* two writes */
         disk->term = term;
         disk->voted_for = 0;
     }
-    if (is_there(node, refused)) {
+    if (reached_disk(node, failed)) {
         disk->voted_for = voted_for;
     }
-    return !refused;
+    return !failed;
 }
 
 bool node_save_joined(void *context)
 {
     struct node *node = context;
-    bool refused = refuses(node);
+    bool failed = disk_fails(node);
 
-    node->private->disk.joined |= is_there(node, refused);
-    return !refused;
+    node->private->disk.joined |= reached_disk(node, failed);
+    return !failed;
 }
 
 bool node_truncate(void *context, uint64_t index)
@@ -102,10 +101,10 @@ bool node_truncate(void *context, uint64_t index)
         private->untruncated = disk->count;
         disk->count = index - 1;
     }
-    return !refuses(node);
+    return !disk_fails(node);
 }
 
-/* Up to @end; members are written whole or not at all. */
+/* Write the entries up to @end. A membership entry is written atomically. */
 static void write_entries(struct node *node, uint64_t end)
 {
     struct disk *disk = &node->private->disk;
@@ -121,8 +120,9 @@ static void write_entries(struct node *node, uint64_t end)
     }
 }
 
-/* Some of what was under way is done. A truncation is, at the latest, with the next write. */
-static void leave_disk(struct node *node)
+/* Complete a random part of the I/O in progress. A truncation becomes durable with the next write
+ * at the latest. */
+static void interrupt_io(struct node *node)
 {
     struct node_private *private = node->private;
     struct disk *disk = &private->disk;
@@ -142,7 +142,7 @@ static void write_some(struct node *node)
     struct world *world = node->world;
 
     if (private->writing != 0 && world->now_ms >= private->written_ms) {
-        if (refuses(node)) {
+        if (disk_fails(node)) {
             return;
         }
         write_entries(node, private->writing);
@@ -169,7 +169,7 @@ void node_format_disk(struct node *node, const struct quorum_members *members)
 
 /* ---------------------------------------------------------------- applying */
 
-/* Applied entries are in the checkpoint now; the log goes back to what others may need. */
+/* Checkpoint the applied entries and trim the log to what other nodes may still need. */
 static void trim(struct node *node)
 {
     const struct world_machine *machine = node->world->options.machine;
@@ -178,7 +178,7 @@ static void trim(struct node *node)
     uint64_t base = disk->base;
 
     if (world_draw(node->world, 1000) < node->private->refusals) {
-        return; /* there is no checkpoint: the log stays */
+        return; /* the checkpoint failed, so keep the log */
     }
     while (log->count > 0 && log->first_index + KEPT < node->applied &&
            log->first_index < quorum_needed_from(&node->quorum)) {
@@ -267,7 +267,7 @@ static void open_journal(struct node *node)
                                  .joined = disk->joined};
     struct alx_error err;
 
-    WORLD_CHECK(world, disk->count >= state.commit_index); /* else it were refused as damaged */
+    WORLD_CHECK(world, disk->count >= state.commit_index); /* a real journal would report damage */
     journal_log_init(&private->log, disk->base + 1, node_value(node, disk->base)->term);
     for (uint64_t i = 1; i <= disk->count; i++) {
         const struct value *value = node_value(node, i);
@@ -290,7 +290,7 @@ static void close_journal(struct node *node)
 {
     struct node_private *private = node->private;
 
-    leave_disk(node);
+    interrupt_io(node);
     for (size_t i = 0; i < private->held_count; i++) {
         post_no_answer(node->world, node->id, private->held[i].to, &private->held[i].sent, 1);
     }
@@ -322,14 +322,14 @@ static void reopen(struct node *node)
     }
 }
 
-/* The checkpoint is here: the node goes on from it as a process that has just started. */
+/* Install a downloaded checkpoint by restarting the node from it. */
 static void finish_install(struct node *node)
 {
     struct node_private *private = node->private;
     struct disk from = private->install;
 
     if (private->install_ms == 0 || node->world->now_ms < private->install_ms ||
-        private->writing != 0 || refuses(node)) {
+        private->writing != 0 || disk_fails(node)) {
         return;
     }
     from.joined = private->disk.joined;
@@ -352,7 +352,7 @@ void node_run_disk(struct node *node)
     }
 }
 
-/* ---------------------------------------------------------------- life */
+/* ---------------------------------------------------------------- lifecycle */
 
 void node_start(struct node *node)
 {

@@ -1,13 +1,15 @@
-/* Masters, workers and clients while everything goes wrong (world.h). Clients create, delete, rename
- * and look up files; they repeat what nobody answered, with the same operation id, at whichever
- * master says that it leads. Checked, beside what the world checks:
- * - all that clients saw could have been said by one master that never failed (history.h);
- * - all masters have the same namespace at the same place of the log;
- * - clients are sent to workers that have the data, or had it a moment ago; and when all is calm
- *   again, every master knows each block, and exactly the files that no worker has are LOST.
+/* Masters, workers and clients under all faults of world.h. Clients create, delete, rename and look
+ * up files. They retry unanswered requests with the same operation id on any master that claims to
+ * lead. In addition to the invariants of world.h, the test checks that:
+ * - the history that clients observed is linearizable (history.h);
+ * - all masters have the same namespace at the same log index;
+ * - clients are sent to workers that have the data or had it recently;
+ * - once faults stop, every master knows each block, and exactly the files that no worker has are
+ *   LOST.
  *
- * SIM_SEEDS=1000 SIM_STEPS=10000: a long search, so many seeds of so many operations. SIM_FIRST=17:
- * from this seed on. SIM_PLANT=1..4: with a bug, see enum plant. */
+ * SIM_SEEDS=1000 SIM_STEPS=10000  a long search: number of seeds, operations per seed
+ * SIM_FIRST=17                    the first seed
+ * SIM_PLANT=1..4                  inject a bug; see enum plant */
 #include "cluster.h"
 
 #include <inttypes.h>
@@ -17,8 +19,8 @@
 #include "common/base/log.h"
 #include "effort.h"
 
-#define RECOVERY_MS 20000u       /* long enough for every client to be answered */
-#define EPISODE_OPERATIONS 1500u /* then all is calm for a while */
+#define RECOVERY_MS 20000u       /* long enough for every client to get its reply */
+#define EPISODE_OPERATIONS 1500u /* operations between fault-free periods */
 
 void cluster_violation(struct cluster *cluster, const char *what)
 {
@@ -38,7 +40,7 @@ static void run(struct cluster *cluster, uint64_t ms)
     }
 }
 
-static void tell_history(const struct cluster *cluster, const size_t deepest[HISTORY_CLIENTS])
+static void print_history(const struct cluster *cluster, const size_t deepest[HISTORY_CLIENTS])
 {
     for (size_t i = 0; i < HISTORY_CLIENTS; i++) {
         for (size_t at = deepest[i] > 2 ? deepest[i] - 2 : 0;
@@ -51,7 +53,7 @@ static void tell_history(const struct cluster *cluster, const size_t deepest[HIS
     }
 }
 
-/* Trouble for so many operations, then calm. */
+/* Inject faults for @operations operations, then let the cluster converge and check it. */
 static void run_episode(struct cluster *cluster, uint64_t operations)
 {
     cluster->wanted += operations;
@@ -73,7 +75,7 @@ static void run_episode(struct cluster *cluster, uint64_t operations)
     masters_check_blocks(cluster);
 }
 
-/* True: with a bug in it, something was noticed. */
+/* Run one simulation. Returns true if the injected bug was detected. */
 static bool run_seed(uint64_t seed, uint64_t operations, enum plant plant)
 {
     struct cluster cluster = {.plant = plant, .arena = arena_new(16u << 20)};
@@ -97,7 +99,7 @@ static bool run_seed(uint64_t seed, uint64_t operations, enum plant plant)
     }
     if (!history_is_linearizable(&cluster.history, deepest)) {
         if (plant == PLANT_NONE) {
-            tell_history(&cluster, deepest);
+            print_history(&cluster, deepest);
         }
         cluster_violation(&cluster, "no order of the operations explains what the clients saw");
     }
@@ -109,32 +111,33 @@ static bool run_seed(uint64_t seed, uint64_t operations, enum plant plant)
     return cluster.violated;
 }
 
-static uint64_t setting(const char *name, uint64_t otherwise)
+static uint64_t env_or_default(const char *name, uint64_t otherwise)
 {
     const char *text = getenv(name);
 
     return text == NULL ? otherwise : strtoull(text, NULL, 10);
 }
 
-static void clients_see_one_namespace_whatever_happens(void **state)
+static void namespace_is_linearizable_under_faults(void **state)
 {
-    uint64_t first = setting("SIM_FIRST", 1), seeds = setting("SIM_SEEDS", EFFORT(8));
-    uint64_t operations = setting("SIM_STEPS", 1500);
+    uint64_t first = env_or_default("SIM_FIRST", 1), seeds = env_or_default("SIM_SEEDS", EFFORT(8));
+    uint64_t operations = env_or_default("SIM_STEPS", 1500);
 
     (void)state;
     for (uint64_t seed = first; seed < first + seeds; seed++) {
-        (void)run_seed(seed, operations, (enum plant)setting("SIM_PLANT", PLANT_NONE));
+        (void)run_seed(seed, operations, (enum plant)env_or_default("SIM_PLANT", PLANT_NONE));
         if (seed % 50 == 0) {
-            print_message("as far as seed %" PRIu64 "\n", seed);
+            print_message("reached seed %" PRIu64 "\n", seed);
         }
     }
 }
 
-/* A test that finds nothing is worth something only if it would. */
-static void planted_bugs_are_found(void **state)
+/* Verify that the simulation is able to detect bugs. */
+static void injected_bugs_are_detected(void **state)
 {
     (void)state;
-    if (getenv("SIM_SEEDS") != NULL || FEWER > 1) { /* a long search for others; or one in memory */
+    /* a long search, or a run under a memory checker */
+    if (getenv("SIM_SEEDS") != NULL || FEWER > 1) {
         skip();
     }
     for (enum plant plant = PLANT_NONE + 1; plant < PLANTS; plant++) {
@@ -150,8 +153,8 @@ static void planted_bugs_are_found(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(clients_see_one_namespace_whatever_happens),
-        cmocka_unit_test(planted_bugs_are_found),
+        cmocka_unit_test(namespace_is_linearizable_under_faults),
+        cmocka_unit_test(injected_bugs_are_detected),
     };
 
     log_set_level(LOG_LEVEL_OFF);

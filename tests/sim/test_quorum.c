@@ -1,4 +1,4 @@
-/* The log of a cluster under every fault that world.h has, without anything on top of it. */
+/* The replicated log alone, without a state machine, under all faults of world.h. */
 #include "world.h"
 
 #include <stdlib.h>
@@ -33,8 +33,8 @@ static struct world *start(uint64_t seed, size_t nodes, size_t members)
     return world_new(&(struct world_options){.seed = seed, .nodes = nodes, .members = members});
 }
 
-/* Everything works again: soon there is a leader and all have the same log, although nobody says
- * anything new that would bring along what is missing. */
+/* Clear all faults and check that a leader emerges and all logs converge, even without new
+ * proposals to carry the missing entries along. */
 static void must_recover(struct world *world)
 {
     uint64_t acked;
@@ -52,9 +52,9 @@ static void must_recover(struct world *world)
     WORLD_CHECK(world, world_acked(world) > acked + 100);
 }
 
-static unsigned runs(unsigned few)
+static unsigned seed_count(unsigned few)
 {
-    const char *text = getenv("SIM_SEEDS"); /* a long search for faults */
+    const char *text = getenv("SIM_SEEDS"); /* set for a long search */
 
     return text == NULL ? EFFORT(few) : (unsigned)strtoul(text, NULL, 10);
 }
@@ -72,9 +72,9 @@ static void a_new_cluster_elects_a_leader(void **state)
     }
 }
 
-/* Two of three masters were formatted again by mistake: they must not begin anew without the one
- * that has everything. */
-static void emptied_majority_does_not_begin_anew(void **state)
+/* Two of three masters were reformatted by mistake. They must not start a new cluster without the
+ * one that has the data. */
+static void reformatted_majority_does_not_start_a_new_cluster(void **state)
 {
     const struct quorum_members members = world_members(3);
     struct world *world = start(7, 3, 3);
@@ -116,9 +116,9 @@ static void leader_that_dies_is_replaced_soon(void **state)
     }
 }
 
-static void nothing_committed_is_lost_whatever_happens(void **state)
+static void committed_entries_survive_all_faults(void **state)
 {
-    unsigned count = runs(60);
+    unsigned count = seed_count(60);
 
     (void)state;
     for (uint64_t seed = 1; seed <= count; seed++) {
@@ -144,11 +144,11 @@ static void change_members(struct world *world, struct node *leader,
     }
 }
 
-/* From one master to three while it works, and back to two. */
-static void members_come_and_go(void **state)
+/* Grow from one master to three under load, then shrink to two. */
+static void members_are_added_and_removed(void **state)
 {
     const struct quorum_members all = world_members(3);
-    unsigned count = runs(10);
+    unsigned count = seed_count(10);
 
     (void)state;
     for (uint64_t seed = 1; seed <= count; seed++) {
@@ -189,10 +189,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_new_cluster_elects_a_leader),
-        cmocka_unit_test(emptied_majority_does_not_begin_anew),
+        cmocka_unit_test(reformatted_majority_does_not_start_a_new_cluster),
         cmocka_unit_test(leader_that_dies_is_replaced_soon),
-        cmocka_unit_test(nothing_committed_is_lost_whatever_happens),
-        cmocka_unit_test(members_come_and_go),
+        cmocka_unit_test(committed_entries_survive_all_faults),
+        cmocka_unit_test(members_are_added_and_removed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,11 +1,11 @@
-/* The journal over its real storage (libraft's files, the manifests, the identity), in a process that
- * dies in the middle of a write, and on a disk that refuses one. What the simulated disk of world.h
- * assumes is shown here: whatever byte a write ends at, each acknowledged change is there
- * afterwards, the one under way is whole or absent, and the journal goes on.
+/* The journal on its real storage (libraft's files, the manifests, the identity), with crashes in
+ * the middle of a write and with disk errors. This verifies what the simulated disk of world.h
+ * assumes: wherever a write is torn, every acknowledged change survives, the change in flight is
+ * atomic, and the journal keeps working.
  *
- * The operations that libraft asks libc and libuv for pass through the functions here: the n-th of
- * a kind fails, or is the process's last. Everything follows from the seed. SIM_SEEDS, SIM_FIRST: as
- * in test_masters.c. */
+ * The functions here intercept libraft's calls to libc and libuv. The n-th operation of one kind
+ * either fails or kills the process. The seed determines everything. For SIM_SEEDS and SIM_FIRST,
+ * see test_masters.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -34,8 +34,8 @@
 #include "master/journal/journal.h"
 
 #define READY_MS 60000u
-#define CHANGES 40u /* of one life, at most */
-#define LIVES 10u
+#define CHANGES 40u /* maximum per process run */
+#define RUNS 10u
 #define SPACE "test"
 #define SECTOR_BYTES 512u
 
@@ -51,29 +51,29 @@ enum disk_operation {
     DISK_OPERATIONS,
 };
 
-enum verdict { GO_ON, FAIL, DIE };
+enum verdict { PROCEED, FAIL, DIE };
 
 static struct {
     enum disk_operation operation;
-    uint64_t at; /* the n-th of its kind, from 1; 0: none */
+    uint64_t at; /* which operation of that kind, from 1; 0: none */
     enum verdict verdict;
     int error;
-    bool done; /* it reaches the disk all the same; of an append, a part does in any case */
+    bool done; /* the operation still reaches the disk; an append always does in part */
     uint64_t random;
     _Atomic uint64_t counts[DISK_OPERATIONS];
 } fault;
 
-static uint64_t draw(uint64_t end)
+static uint64_t draw(uint64_t finish_operation)
 {
     fault.random = hash_u64(fault.random + 0x9e3779b97f4a7c15u);
-    return (fault.random >> 16) % end;
+    return (fault.random >> 16) % finish_operation;
 }
 
-static enum verdict ask(enum disk_operation operation)
+static enum verdict next_verdict(enum disk_operation operation)
 {
     uint64_t count = atomic_fetch_add(&fault.counts[operation], 1) + 1;
 
-    return operation == fault.operation && count == fault.at ? fault.verdict : GO_ON;
+    return operation == fault.operation && count == fault.at ? fault.verdict : PROCEED;
 }
 
 static void die(void)
@@ -81,7 +81,7 @@ static void die(void)
     (void)kill(getpid(), SIGKILL);
 }
 
-static void *next(const char *name)
+static void *find_real_function(const char *name)
 {
     void *function = dlsym(RTLD_NEXT, name);
 
@@ -91,7 +91,8 @@ static void *next(const char *name)
     return function;
 }
 
-/* Each sector has its old content, the new one, or the new one up to some byte. */
+/* Simulate a torn write: each sector keeps its old data, gets the new data, or gets a prefix of
+ * it. */
 static void tear(int fd, const uint8_t *data, size_t bytes, off_t offset)
 {
     for (size_t at = 0; at < bytes; at += SECTOR_BYTES) {
@@ -115,7 +116,7 @@ static void tear_append(const struct iocb *request)
     int fd;
 
     (void)snprintf(path, sizeof(path), "/proc/self/fd/%u", request->aio_fildes);
-    fd = open(path, O_WRONLY | O_CLOEXEC); /* without O_DIRECT, which takes whole blocks alone */
+    fd = open(path, O_WRONLY | O_CLOEXEC); /* no O_DIRECT, which only accepts whole blocks */
     if (fd < 0) {
         abort();
     }
@@ -126,11 +127,11 @@ static void tear_append(const struct iocb *request)
     (void)close(fd);
 }
 
-/* libraft submits its appends by it. */
+/* libraft submits its appends through syscall(). */
 long syscall(long number, ...)
 {
-    long (*real)(long, ...) = (long (*)(long, ...))next("syscall");
-    enum verdict verdict = number == SYS_io_submit ? ask(DISK_APPEND) : GO_ON;
+    long (*real)(long, ...) = (long (*)(long, ...))find_real_function("syscall");
+    enum verdict verdict = number == SYS_io_submit ? next_verdict(DISK_APPEND) : PROCEED;
     long arguments[6];
     va_list list;
 
@@ -139,7 +140,7 @@ long syscall(long number, ...)
         arguments[i] = va_arg(list, long);
     }
     va_end(list);
-    if (verdict == GO_ON) {
+    if (verdict == PROCEED) {
         return real(number, arguments[0], arguments[1], arguments[2], arguments[3], arguments[4],
                     arguments[5]);
     }
@@ -153,9 +154,10 @@ long syscall(long number, ...)
 
 int posix_fallocate(int fd, off_t offset, off_t bytes)
 {
-    int (*real)(int, off_t, off_t) = (int (*)(int, off_t, off_t))next("posix_fallocate");
-    enum verdict verdict = ask(DISK_ALLOCATE);
-    int error = verdict == GO_ON || fault.done ? real(fd, offset, bytes) : 0;
+    int (*real)(int, off_t, off_t) =
+        (int (*)(int, off_t, off_t))find_real_function("posix_fallocate");
+    enum verdict verdict = next_verdict(DISK_ALLOCATE);
+    int error = verdict == PROCEED || fault.done ? real(fd, offset, bytes) : 0;
 
     if (verdict == DIE) {
         die();
@@ -163,8 +165,8 @@ int posix_fallocate(int fd, off_t offset, off_t bytes)
     return verdict == FAIL ? fault.error : error;
 }
 
-/* The end of an operation of libuv's that was done, or not. */
-static int end(uv_fs_t *request, enum verdict verdict, int result)
+/* Apply @verdict after a libuv operation, whether or not it was performed. */
+static int finish_operation(uv_fs_t *request, enum verdict verdict, int result)
 {
     if (verdict == DIE) {
         die();
@@ -175,10 +177,10 @@ static int end(uv_fs_t *request, enum verdict verdict, int result)
     return result;
 }
 
-/* A file that an operation is refused on before it does anything. */
+/* Return @file, or an invalid descriptor if the operation must have no effect. */
 static uv_file file_for(enum verdict verdict, uv_file file)
 {
-    return verdict == GO_ON || fault.done ? file : -1;
+    return verdict == PROCEED || fault.done ? file : -1;
 }
 
 int uv_fs_write(uv_loop_t *loop, uv_fs_t *request, uv_file file, const uv_buf_t buffers[],
@@ -186,41 +188,46 @@ int uv_fs_write(uv_loop_t *loop, uv_fs_t *request, uv_file file, const uv_buf_t 
 {
     int (*real)(uv_loop_t *, uv_fs_t *, uv_file, const uv_buf_t *, unsigned, int64_t, uv_fs_cb) =
         (int (*)(uv_loop_t *, uv_fs_t *, uv_file, const uv_buf_t *, unsigned, int64_t,
-                 uv_fs_cb))next("uv_fs_write");
-    enum verdict verdict = ask(DISK_WRITE);
+                 uv_fs_cb))find_real_function("uv_fs_write");
+    enum verdict verdict = next_verdict(DISK_WRITE);
 
-    return end(request, verdict,
-               real(loop, request, file_for(verdict, file), buffers, count, offset, callback));
+    return finish_operation(
+        request, verdict,
+        real(loop, request, file_for(verdict, file), buffers, count, offset, callback));
 }
 
 int uv_fs_ftruncate(uv_loop_t *loop, uv_fs_t *request, uv_file file, int64_t bytes,
                     uv_fs_cb callback)
 {
-    int (*real)(uv_loop_t *, uv_fs_t *, uv_file, int64_t, uv_fs_cb) =
-        (int (*)(uv_loop_t *, uv_fs_t *, uv_file, int64_t, uv_fs_cb))next("uv_fs_ftruncate");
-    enum verdict verdict = ask(DISK_TRUNCATE);
+    int (*real)(uv_loop_t *, uv_fs_t *, uv_file, int64_t, uv_fs_cb) = (int (*)(
+        uv_loop_t *, uv_fs_t *, uv_file, int64_t, uv_fs_cb))find_real_function("uv_fs_ftruncate");
+    enum verdict verdict = next_verdict(DISK_TRUNCATE);
 
-    return end(request, verdict, real(loop, request, file_for(verdict, file), bytes, callback));
+    return finish_operation(request, verdict,
+                            real(loop, request, file_for(verdict, file), bytes, callback));
 }
 
 int uv_fs_rename(uv_loop_t *loop, uv_fs_t *request, const char *path, const char *to,
                  uv_fs_cb callback)
 {
     int (*real)(uv_loop_t *, uv_fs_t *, const char *, const char *, uv_fs_cb) =
-        (int (*)(uv_loop_t *, uv_fs_t *, const char *, const char *, uv_fs_cb))next("uv_fs_rename");
-    enum verdict verdict = ask(DISK_RENAME);
-    bool done = verdict == GO_ON || fault.done;
+        (int (*)(uv_loop_t *, uv_fs_t *, const char *, const char *, uv_fs_cb))find_real_function(
+            "uv_fs_rename");
+    enum verdict verdict = next_verdict(DISK_RENAME);
+    bool done = verdict == PROCEED || fault.done;
 
-    return end(request, verdict, real(loop, request, done ? path : "/nowhere", to, callback));
+    return finish_operation(request, verdict,
+                            real(loop, request, done ? path : "/nowhere", to, callback));
 }
 
 int uv_fs_fsync(uv_loop_t *loop, uv_fs_t *request, uv_file file, uv_fs_cb callback)
 {
     int (*real)(uv_loop_t *, uv_fs_t *, uv_file, uv_fs_cb) =
-        (int (*)(uv_loop_t *, uv_fs_t *, uv_file, uv_fs_cb))next("uv_fs_fsync");
-    enum verdict verdict = ask(DISK_SYNC);
+        (int (*)(uv_loop_t *, uv_fs_t *, uv_file, uv_fs_cb))find_real_function("uv_fs_fsync");
+    enum verdict verdict = next_verdict(DISK_SYNC);
 
-    return end(request, verdict, real(loop, request, file_for(verdict, file), callback));
+    return finish_operation(request, verdict,
+                            real(loop, request, file_for(verdict, file), callback));
 }
 
 /* ---------------------------------------------------------------- a master's journal */
@@ -247,7 +254,8 @@ static void key_of(uint64_t number, char out[32])
     (void)snprintf(out, 32, "%020" PRIu64, number);
 }
 
-/* Long ones now and then: a write of several blocks, and of several segments in the end. */
+/* Return the size of a value. Some are large, so that writes span blocks and eventually fill
+ * several segments. */
 static size_t value_bytes(uint64_t number)
 {
     return hash_u64(number) % 5 == 0 ? hash_u64(number + 1) % 40000 : number % 60;
@@ -276,7 +284,7 @@ static enum alx_code set_key(struct master *master, uint64_t number, struct alx_
     return journal_change(master->journal, &command, &result, err);
 }
 
-/* How many keys are there as they were set, from the first on. */
+/* Count the consecutive keys, from the first, that have the expected value. */
 static uint64_t count_keys(const struct master *master)
 {
     uint64_t count = 0;
@@ -295,7 +303,7 @@ static uint64_t count_keys(const struct master *master)
     return count;
 }
 
-/* ---------------------------------------------------------------- lives */
+/* ---------------------------------------------------------------- process runs */
 
 static void plan_fault(void)
 {
@@ -308,45 +316,45 @@ static void plan_fault(void)
     fault.done = draw(2) == 0;
 }
 
-_Noreturn static void give_up(const char *what)
+_Noreturn static void fail_child(const char *what)
 {
     (void)fprintf(stderr, "%s\n", what);
     _exit(1);
 }
 
-/* What is there must be what was acknowledged, and perhaps the change after it. */
-static void check(const struct master *master, _Atomic uint64_t *acknowledged)
+/* Check that the journal holds all acknowledged changes and at most one more. */
+static void check_acknowledged(const struct master *master, _Atomic uint64_t *acknowledged)
 {
     uint64_t count = count_keys(master), expected = atomic_load(acknowledged);
     char text[100];
 
     if (count != expected && count != expected + 1) {
         (void)snprintf(text, sizeof(text),
-                       "%" PRIu64 " changes are there, %" PRIu64 " were acknowledged", count,
+                       "%" PRIu64 " changes are present, %" PRIu64 " were acknowledged", count,
                        expected);
-        give_up(text);
+        fail_child(text);
     }
     atomic_store(acknowledged, count);
 }
 
-/* In a process of its own, until it dies. */
-_Noreturn static void live(struct master *master, _Atomic uint64_t *acknowledged)
+/* Make changes in a child process until it is killed. */
+_Noreturn static void run_child(struct master *master, _Atomic uint64_t *acknowledged)
 {
     struct alx_error err;
 
-    /* A disk that refuses may do better the next time: then the journal opens itself again. */
+    /* A disk error may be transient, in which case the journal reopens itself. */
     if (start(master, &err) != ALX_OK && err.code != ALX_UNAVAILABLE &&
         err.code != ALX_RESOURCE_EXHAUSTED) {
-        give_up(err.message);
+        fail_child(err.message);
     }
     while (journal_phase(master->journal) != JOURNAL_LEADER) {
         (void)usleep(1000);
     }
-    check(master, acknowledged);
+    check_acknowledged(master, acknowledged);
     for (unsigned i = 0; i < CHANGES; i++) {
         while (set_key(master, atomic_load(acknowledged), &err) != ALX_OK) {
             if (err.code != ALX_UNAVAILABLE && err.code != ALX_RESOURCE_EXHAUSTED) {
-                give_up(err.message);
+                fail_child(err.message);
             }
             (void)usleep(1000);
         }
@@ -371,20 +379,20 @@ static void run_seed(uint64_t seed)
     master.options.address = "127.0.0.1:19200";
     master.options.checkpoint_entries = 70;
     assert_int_equal(journal_format(&master.options, &err), ALX_OK);
-    for (unsigned i = 0; i < LIVES; i++) {
+    for (unsigned i = 0; i < RUNS; i++) {
         pid_t pid = fork();
         int status;
 
         assert_true(pid >= 0);
         if (pid == 0) {
             memset(&fault, 0, sizeof(fault));
-            fault.random = seed * LIVES + i;
+            fault.random = seed * RUNS + i;
             plan_fault();
-            live(&master, acknowledged);
+            run_child(&master, acknowledged);
         }
         assert_int_equal(waitpid(pid, &status, 0), pid);
         if (!WIFSIGNALED(status) || WTERMSIG(status) != SIGKILL) {
-            fail_msg("seed %" PRIu64 ", life %u", seed, i);
+            fail_msg("seed %" PRIu64 ", run %u", seed, i);
         }
     }
     (void)munmap((void *)(uintptr_t)acknowledged, sizeof(*acknowledged));
@@ -392,16 +400,16 @@ static void run_seed(uint64_t seed)
     assert_int_equal(system(command), 0);
 }
 
-static uint64_t setting(const char *name, uint64_t otherwise)
+static uint64_t env_or_default(const char *name, uint64_t otherwise)
 {
     const char *text = getenv(name);
 
     return text == NULL ? otherwise : strtoull(text, NULL, 10);
 }
 
-static void nothing_acknowledged_is_lost_wherever_a_write_ends(void **state)
+static void acknowledged_changes_survive_torn_writes(void **state)
 {
-    uint64_t first = setting("SIM_FIRST", 1), seeds = setting("SIM_SEEDS", 1);
+    uint64_t first = env_or_default("SIM_FIRST", 1), seeds = env_or_default("SIM_SEEDS", 1);
 
     (void)state;
     for (uint64_t seed = first; seed < first + seeds; seed++) {
@@ -412,7 +420,7 @@ static void nothing_acknowledged_is_lost_wherever_a_write_ends(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(nothing_acknowledged_is_lost_wherever_a_write_ends),
+        cmocka_unit_test(acknowledged_changes_survive_torn_writes),
     };
 
     log_set_level(LOG_LEVEL_OFF);

@@ -1,7 +1,7 @@
-/* What worker/master/heartbeat.c and worker/master/report.c say to each master, as far as masters can tell: who
- * it is; the list of blocks, taken then, a while before the master sees it; then what came and went
- * since the last heartbeat that was answered. Only calls whose answers are lost are repeated; none
- * overtakes another. */
+/* A model of what worker/master/heartbeat.c and worker/master/report.c send to each master: the
+ * worker's identity, then its block list (a snapshot taken some time before the master sees it),
+ * then the blocks added and removed since the last acknowledged heartbeat. Only calls whose replies
+ * are lost are retried. Calls are never reordered. */
 #include "cluster.h"
 
 #include <stdio.h>
@@ -11,8 +11,8 @@
 
 #define BEAT_MS 100u
 #define RETRY_MS 150u
-#define LEASE_MS 60u /* a registration waits for its turn up to */
-#define LIST_MS 20u  /* and takes up to */
+#define LEASE_MS 60u /* maximum wait for a registration lease */
+#define LIST_MS 20u  /* maximum duration of a registration */
 
 static char removed_mark;
 
@@ -29,7 +29,8 @@ static struct master *master_of(const struct node *node)
 
 /* ---------------------------------------------------------------- blocks */
 
-static void note(struct cluster *cluster, struct worker *worker, uint64_t container, void *what)
+static void record_change(struct cluster *cluster, struct worker *worker, uint64_t container,
+                          void *what)
 {
     for (size_t i = 0; i < world_count(cluster->world); i++) {
         assert_true(map_put(&worker->standings[i].untold, container, what));
@@ -43,10 +44,10 @@ struct block *workers_write(struct cluster *cluster, uint64_t container)
     struct block *block;
 
     if (!worker->up) {
-        return NULL; /* the client tries again, perhaps with another */
+        return NULL; /* the client retries, possibly on another worker */
     }
     for (block = cluster->blocks; block != NULL; block = block->next) {
-        WORLD_CHECK(cluster->world, block->container != container); /* two files with one id */
+        WORLD_CHECK(cluster->world, block->container != container); /* ids must be unique */
     }
     block = calloc(1, sizeof(*block));
     assert_non_null(block);
@@ -56,7 +57,7 @@ struct block *workers_write(struct cluster *cluster, uint64_t container)
     return block;
 }
 
-static void lose(struct cluster *cluster, struct worker *worker, uint64_t container)
+static void remove_block(struct cluster *cluster, struct worker *worker, uint64_t container)
 {
     struct block *block = map_remove(&worker->blocks, container);
 
@@ -71,15 +72,15 @@ void workers_settle_block(struct cluster *cluster, struct block *block, bool kep
 
     if (block->gone_ms == 0 && kept) {
         block->kept = true;
-        note(cluster, worker, block->container, block);
+        record_change(cluster, worker, block->container, block);
     } else if (block->gone_ms == 0) {
-        lose(cluster, worker, block->container);
+        remove_block(cluster, worker, block->container);
     }
 }
 
 /* ---------------------------------------------------------------- registering */
 
-static void break_off(struct standing *standing)
+static void abort_registration(struct standing *standing)
 {
     if (standing->registration != NULL) {
         block_registration_abort(standing->registration);
@@ -95,7 +96,7 @@ static void list_blocks(const struct worker *worker, struct standing *standing)
     struct map_slot slot;
     size_t cursor = 0;
 
-    /* The list says all that these said; what changes later is noted anew. */
+    /* The list supersedes the unreported changes. Later changes are recorded again. */
     map_deinit(&standing->untold);
     standing->list = malloc((worker->blocks.count + 1) * sizeof(int64_t));
     assert_non_null(standing->list);
@@ -109,7 +110,7 @@ static void list_blocks(const struct worker *worker, struct standing *standing)
     }
 }
 
-static void introduce(struct worker *worker, size_t at, struct block_master *blocks)
+static void get_worker_id(struct worker *worker, size_t at, struct block_master *blocks)
 {
     Alluxio__Grpc__WorkerNetAddress address = ALLUXIO__GRPC__WORKER_NET_ADDRESS__INIT;
     struct alx_error err;
@@ -161,8 +162,8 @@ static enum alx_code send_list(const struct worker *worker, struct standing *sta
 
 /* ---------------------------------------------------------------- heartbeats */
 
-static void obey(struct cluster *cluster, struct worker *worker, struct standing *standing,
-                 const Alluxio__Grpc__Command *command)
+static void run_command(struct cluster *cluster, struct worker *worker, struct standing *standing,
+                        const Alluxio__Grpc__Command *command)
 {
     if (command->commandtype == ALLUXIO__GRPC__COMMAND_TYPE__Register) {
         standing->phase = REGISTERS;
@@ -171,12 +172,12 @@ static void obey(struct cluster *cluster, struct worker *worker, struct standing
          command->commandtype == ALLUXIO__GRPC__COMMAND_TYPE__Free && i < command->n_data; i++) {
         uint64_t container = id_container((uint64_t)command->data[i]);
 
-        lose(cluster, worker, container);
-        note(cluster, worker, container, &removed_mark);
+        remove_block(cluster, worker, container);
+        record_change(cluster, worker, container, &removed_mark);
     }
 }
 
-static void put_back(struct standing *standing)
+static void requeue_changes(struct standing *standing)
 {
     struct map_slot slot;
     size_t cursor = 0;
@@ -189,8 +190,8 @@ static void put_back(struct standing *standing)
     map_deinit(&standing->telling);
 }
 
-static void send_beat(struct cluster *cluster, struct worker *worker, struct standing *standing,
-                      const struct node *node)
+static void send_heartbeat(struct cluster *cluster, struct worker *worker,
+                           struct standing *standing, const struct node *node)
 {
     Alluxio__Grpc__Block__BlockHeartbeatPRequest request =
         ALLUXIO__GRPC__BLOCK__BLOCK_HEARTBEAT_PREQUEST__INIT;
@@ -228,19 +229,19 @@ static void send_beat(struct cluster *cluster, struct worker *worker, struct sta
         block_master_heartbeat(master_of(node)->blocks, &request, cluster->arena, &command, &err),
         ALX_OK);
     if (world_loses(cluster->world)) {
-        put_back(standing);
+        requeue_changes(standing);
         return;
     }
     map_deinit(&standing->telling);
-    /* What a worker is to do comes from the leader alone: see block_worker_service.c. */
+    /* Only the leader sends commands to workers; see block_worker_service.c. */
     if (master_of(node)->leads || command->commandtype == ALLUXIO__GRPC__COMMAND_TYPE__Register) {
-        obey(cluster, worker, standing, command);
+        run_command(cluster, worker, standing, command);
     }
 }
 
-/* ---------------------------------------------------------------- a worker's time */
+/* ---------------------------------------------------------------- scheduling */
 
-/* The next step with the master on @node. */
+/* Run the worker's next step with the master on @node. */
 static void step(struct cluster *cluster, size_t at, struct node *node)
 {
     struct worker *worker = &cluster->workers[at];
@@ -254,7 +255,7 @@ static void step(struct cluster *cluster, size_t at, struct node *node)
             wait_ms = RETRY_MS;
             break;
         }
-        introduce(worker, at, master_of(node)->blocks);
+        get_worker_id(worker, at, master_of(node)->blocks);
         list_blocks(worker, standing);
         standing->phase = LISTED;
         wait_ms = 1 + world_draw(cluster->world, LEASE_MS);
@@ -265,13 +266,13 @@ static void step(struct cluster *cluster, size_t at, struct node *node)
             standing->phase = LISTS;
             wait_ms = 1 + world_draw(cluster->world, LIST_MS);
         } else {
-            break_off(standing);
+            abort_registration(standing);
             wait_ms = RETRY_MS;
         }
         break;
     case LISTS:
         if (!reaches(cluster, worker, node)) {
-            break_off(standing);
+            abort_registration(standing);
             wait_ms = RETRY_MS;
             break;
         }
@@ -290,9 +291,9 @@ static void step(struct cluster *cluster, size_t at, struct node *node)
         standing->phase = BEATS;
         wait_ms = BEAT_MS;
         if (reaches(cluster, worker, node)) {
-            send_beat(cluster, worker, standing, node);
+            send_heartbeat(cluster, worker, standing, node);
         } else {
-            put_back(standing);
+            requeue_changes(standing);
         }
         break;
     }
@@ -310,7 +311,7 @@ void workers_run(struct cluster *cluster)
     }
 }
 
-/* ---------------------------------------------------------------- life */
+/* ---------------------------------------------------------------- lifecycle */
 
 void workers_leave(struct cluster *cluster, struct node *node)
 {
@@ -318,7 +319,7 @@ void workers_leave(struct cluster *cluster, struct node *node)
         struct standing *standing = &cluster->workers[i].standings[node->id - 1];
 
         if (standing->phase == LISTS) {
-            break_off(standing);
+            abort_registration(standing);
         }
     }
 }
@@ -327,7 +328,7 @@ static void stop(struct worker *worker)
 {
     worker->up = false;
     for (size_t i = 0; i < WORLD_NODES_MAX; i++) {
-        break_off(&worker->standings[i]);
+        abort_registration(&worker->standings[i]);
         map_deinit(&worker->standings[i].untold);
         map_deinit(&worker->standings[i].telling);
     }
@@ -374,11 +375,11 @@ void workers_cause_trouble(struct cluster *cluster)
     case 0:
         stop(worker);
         break;
-    case 1: /* with all that it has */
+    case 1: /* the worker dies and loses its blocks */
         stop(worker);
         lose_disk(cluster, worker);
         break;
-    case 2: /* and with all who know what it had */
+    case 2: /* the same, and all masters that knew its blocks die too */
         stop(worker);
         lose_disk(cluster, worker);
         for (size_t i = 0; i < world_count(world); i++) {

@@ -8,7 +8,7 @@
 #define EVENTS_MAX 20000u
 #define TICK_MS 30u
 #define INSTALL_MS 50u
-#define NO_ANSWER_MS 300u /* then a request counts as unanswered */
+#define NO_ANSWER_MS 300u /* request timeout */
 
 enum event_kind { HELLO, HELLO_REPLY, VOTE, VOTE_REPLY, APPEND, APPEND_REPLY, OFFER, ELECT };
 
@@ -16,7 +16,7 @@ struct event {
     uint64_t at_ms;
     uint64_t from, to;
     enum event_kind kind;
-    bool none; /* a reply that never came */
+    bool none; /* the request timed out */
     bool empty;
     struct vote_request vote;
     struct vote_reply vote_reply;
@@ -24,10 +24,10 @@ struct event {
     struct append_sent sent;
     struct append_reply append_reply;
     uint64_t term, index;
-    struct disk state; /* of an offer */
+    struct disk state; /* the checkpoint of an OFFER */
 };
 
-/* ---------------------------------------------------------------- small things */
+/* ---------------------------------------------------------------- helpers */
 
 _Noreturn void world_fail(const struct world *world, const char *what)
 {
@@ -129,7 +129,7 @@ void post_no_answer(struct world *world, uint64_t from, uint64_t to, const struc
                                 .sent = *sent});
 }
 
-/* A request or its answer. Takes what @event holds. */
+/* Send a request or a reply. Takes ownership of the memory in @event. */
 static void post_over_network(struct world *world, struct event event)
 {
     bool lost = world_loses(world) || ((world->blocked >> (event.from * 8 + event.to)) & 1) != 0;
@@ -145,7 +145,7 @@ static void post_over_network(struct world *world, struct event event)
     }
 }
 
-/* ---------------------------------------------------------------- what the quorum asks for */
+/* ---------------------------------------------------------------- quorum callbacks */
 
 static void op_send_hello(void *context, uint64_t to)
 {
@@ -181,8 +181,8 @@ static void op_send_append(void *context, uint64_t to, const struct append_reque
     post_over_network(node->world, event);
 }
 
-/* All entries of the sender's disk, as of @index, which only the checkpoint has for the receiver.
- */
+/* Send a copy of the sender's disk up to its applied index. For the receiver, these entries exist
+ * only in the checkpoint. */
 static uint64_t op_send_checkpoint(void *context, uint64_t to)
 {
     struct node *node = context;
@@ -229,7 +229,7 @@ const struct quorum_ops world_quorum_ops = {
     .send_elect = op_send_elect,
 };
 
-/* ---------------------------------------------------------------- what must hold */
+/* ---------------------------------------------------------------- invariants */
 
 void world_choose(struct world *world, uint64_t index, const struct value *value)
 {
@@ -242,7 +242,7 @@ void world_choose(struct world *world, uint64_t index, const struct value *value
         return;
     }
     WORLD_CHECK(world, chosen->term == value->term);
-    if (index > 1) { /* what formatting wrote need not be the same */
+    if (index > 1) { /* the entry written by formatting may differ */
         WORLD_CHECK(world,
                     chosen->data->bytes == value->data->bytes &&
                         memcmp(chosen->data->data, value->data->data, value->data->bytes) == 0);
@@ -255,7 +255,7 @@ bool node_has_lease(const struct node *node)
            node->applied >= node->quorum.lead_index;
 }
 
-static void look_at_leases(struct world *world)
+static void check_leases(struct world *world)
 {
     for (size_t i = 0; i < world->options.nodes; i++) {
         struct node *node = &world->nodes[i];
@@ -268,7 +268,7 @@ static void look_at_leases(struct world *world)
 
 /* ---------------------------------------------------------------- messages */
 
-static void answer_held(struct node *node)
+static void send_held_replies(struct node *node)
 {
     struct node_private *private = node->private;
     size_t kept = 0;
@@ -381,7 +381,7 @@ static void run_node(struct node *node)
         node->private->disk.noted = node->applied;
         quorum_tick(&node->quorum, node_clock_ms(node));
     }
-    answer_held(node);
+    send_held_replies(node);
     node_apply(node);
     node_settle(node);
 }
@@ -411,14 +411,14 @@ void world_step(struct world *world)
         }
         free_event(event);
     }
-    /* New ones came behind. */
+    /* Keep the events that were posted during the loop. */
     memmove(&world->events[kept], &world->events[count],
             (world->event_count - count) * sizeof(world->events[0]));
     world->event_count = kept + world->event_count - count;
     for (size_t i = 0; i < world->options.nodes; i++) {
         run_node(&world->nodes[i]);
     }
-    look_at_leases(world);
+    check_leases(world);
 }
 
 struct node *world_leader(struct world *world)
@@ -433,7 +433,7 @@ struct node *world_leader(struct world *world)
     return NULL;
 }
 
-/* ---------------------------------------------------------------- life */
+/* ---------------------------------------------------------------- lifecycle */
 
 struct quorum_members world_members(size_t count)
 {
