@@ -1,4 +1,4 @@
-/* Some masters' journals in one process, which find each other on this host. */
+/* Fixture: the journals of several masters in one process, connected over loopback. */
 #ifndef ALX_TEST_JOURNAL_CLUSTER_H
 #define ALX_TEST_JOURNAL_CLUSTER_H
 
@@ -27,17 +27,17 @@
 
 #define MASTERS_MAX 3u
 #define SOON_MS 60000u
-#define LOADING_MS 4500u /* longer than a master alone waits for a silent one */
+#define LOADING_MS 4500u /* longer than a standalone master waits for a silent peer */
 
 struct member {
     char folder[64];
     char address[32];
-    int port_fd;  /* keeps its port from others while it does not run */
-    bool on_disk; /* its metastore */
+    int port_fd;  /* reserves the port while the member is stopped */
+    bool on_disk; /* use the on-disk metastore */
     uint64_t metastore_free_min;
     struct journal_options options;
     struct namespace *ns;
-    struct journal *journal; /* NULL: it does not run */
+    struct journal *journal; /* NULL while stopped */
 };
 
 struct cluster {
@@ -55,7 +55,8 @@ static inline void must(enum alx_code code, const struct alx_error *err)
     }
 }
 
-/* Who sets SO_REUSEADDR, as our servers do, can listen on it as long as *out_fd does not. */
+/* Reserve a port with *out_fd. A server that sets SO_REUSEADDR, as ours do, can listen on it as
+ * long as *out_fd does not. */
 static inline uint16_t free_port(int *out_fd)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -93,7 +94,7 @@ static inline void cluster_init(struct cluster *cluster, size_t count)
         member->options.client_address = member->address;
         member->options.conf = cluster->conf;
         member->options.free_bytes_min = 1;
-        member->options.election_min_ms = 400; /* half of each test is waiting for elections */
+        member->options.election_min_ms = 400; /* tests spend half their time on elections */
         member->options.election_max_ms = 800;
     }
 }
@@ -115,7 +116,8 @@ static inline void format(struct member *member)
     struct alx_error err;
     enum alx_code code;
 
-    WAIT_FOR((code = journal_format(&member->options, &err)) != ALX_ALREADY_EXISTS); /* as below */
+    /* see open_journal() */
+    WAIT_FOR((code = journal_format(&member->options, &err)) != ALX_ALREADY_EXISTS);
     must(code, &err);
 }
 
@@ -138,7 +140,7 @@ static inline void open_journal(struct member *member)
     struct alx_error err;
     enum alx_code code;
 
-    /* A process that another member forked for its checkpoint may still have this one's lock. */
+    /* A checkpoint process forked by another member may still hold this member's lock. */
     WAIT_FOR((code = journal_open(&member->options, member->ns, &member->journal, &err)) !=
              ALX_ALREADY_EXISTS);
     must(code, &err);
@@ -196,7 +198,7 @@ static inline struct member *wait_for_leader(struct cluster *cluster)
     struct member *leader;
 
     WAIT_FOR((leader = leader_of(cluster)) != NULL);
-    return leader; /* the next moment it may be another */
+    return leader; /* may be stale at once */
 }
 
 static inline enum alx_code try_set_key(struct member *member, uint64_t number,
@@ -221,7 +223,7 @@ static inline enum alx_code try_set_key(struct member *member, uint64_t number,
     return journal_change(member->journal, &command, &result, err);
 }
 
-/* On whoever leads, as clients do. */
+/* Set @count keys on the current leader, retrying as a client would. */
 static inline void set_keys(struct cluster *cluster, uint64_t count)
 {
     for (uint64_t i = 0; i < count; i++) {
@@ -279,7 +281,8 @@ static inline struct journal_status status_of(struct member *member)
 
 /* ---------------------------------------------------------------- tests */
 
-/* One leads, and all say so. Who stood still for a moment may have lost the leadership meanwhile. */
+/* Return true if there is exactly one leader and all members name it. A leader that stalled briefly
+ * may have lost its leadership. */
 static inline bool agree_on_one_leader(struct cluster *cluster)
 {
     struct journal_member members[JOURNAL_MEMBERS_MAX];
@@ -302,7 +305,8 @@ static inline bool agree_on_one_leader(struct cluster *cluster)
 typedef enum alx_code (*change_fn)(struct journal *journal, const char *address,
                                    struct alx_error *err);
 
-/* On whoever leads; a leader that was lost meanwhile may have made the change. */
+/* Run @change on the current leader, with retries. A deposed leader may already have made the
+ * change, so @made counts as success after a retry. */
 static inline enum alx_code change_members(struct cluster *cluster, change_fn change,
                                            const char *address, enum alx_code made)
 {

@@ -1,4 +1,4 @@
-/* The journal over a real disk: what was acknowledged is there after any end of the process. */
+/* The journal on a real disk: acknowledged changes survive however the process ends. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -273,7 +273,7 @@ static uint64_t count_files(const char *folder, const char *sub, const char *pre
     return count;
 }
 
-/* The last file in the order of names that @prefix begins; "" when there is none. */
+/* Find the file with @prefix whose name sorts last. Yields "" if there is none. */
 static void last_file(const char *folder, const char *sub, const char *prefix, char *out,
                       size_t out_bytes)
 {
@@ -342,7 +342,7 @@ static void changes_survive_a_restart(void **state)
     fixture_remove(&f);
 }
 
-static void proposals_in_flight_are_all_answered_and_share_entries(void **state)
+static void concurrent_proposals_all_complete_and_are_batched(void **state)
 {
     enum { COUNT = 5000 };
     struct flight *flights = calloc(COUNT, sizeof(*flights));
@@ -473,7 +473,7 @@ static void a_command_out_of_bounds_is_refused_before_anything_happens(void **st
     fixture_remove(&f);
 }
 
-static void the_largest_command_is_taken_and_replayed(void **state)
+static void the_largest_command_is_accepted_and_replayed(void **state)
 {
     enum { VALUE = 65000, KEYS = 120 };
     static char value[VALUE + 1];
@@ -504,7 +504,7 @@ static void the_largest_command_is_taken_and_replayed(void **state)
     fixture_init(&f, "/tmp");
     format(&f);
     start(&f);
-    /* The namespace may have smaller limits of its own: the journal must carry the command anyhow. */
+    /* The namespace may have lower limits, but the journal must still carry the command. */
     code = journal_change(f.journal, &command, &result, &err);
     assert_true(code == ALX_OK || code == ALX_RESOURCE_EXHAUSTED || code == ALX_INVALID_ARGUMENT);
     set_key(&f, 7);
@@ -516,7 +516,7 @@ static void the_largest_command_is_taken_and_replayed(void **state)
     fixture_remove(&f);
 }
 
-static void a_command_that_is_no_message_is_an_answer_and_not_the_end(void **state)
+static void a_malformed_command_fails_without_stopping_the_journal(void **state)
 {
     static uint8_t garbage[16];
     struct tally tally;
@@ -546,7 +546,7 @@ static void a_command_that_is_no_message_is_an_answer_and_not_the_end(void **sta
     fixture_remove(&f);
 }
 
-static void closing_answers_every_proposal(void **state)
+static void closing_completes_every_proposal(void **state)
 {
     enum { COUNT = 2000 };
     struct flight *flights = calloc(COUNT, sizeof(*flights));
@@ -605,7 +605,7 @@ static void a_checkpoint_and_the_rest_of_the_log_give_the_same_state(void **stat
     fixture_remove(&f);
 }
 
-static void checkpoints_come_by_themselves_and_bound_the_log(void **state)
+static void automatic_checkpoints_bound_the_log(void **state)
 {
     enum { COUNT = 400 };
     struct journal_status status;
@@ -624,7 +624,7 @@ static void checkpoints_come_by_themselves_and_bound_the_log(void **state)
         assert_true(clock_mono_ms(clock_real()) < end);
     } while (status.checkpoint_index == 0 || status.checkpoint_running);
     stop(&f);
-    /* with . and .., two that are kept and perhaps one that was under way */
+    /* ".", "..", two retained checkpoints and possibly one in progress */
     assert_in_range(count_files(f.folder, "checkpoints", ""), 3, 5);
     start(&f);
     assert_int_equal(count_keys_from(&f, 0), COUNT);
@@ -634,7 +634,7 @@ static void checkpoints_come_by_themselves_and_bound_the_log(void **state)
     fixture_remove(&f);
 }
 
-/* Its log would grow until as much was logged again. */
+/* Otherwise the log would grow by another full interval. */
 static void a_checkpoint_that_failed_is_still_due(void **state)
 {
     struct journal_status status;
@@ -662,7 +662,7 @@ static void a_checkpoint_that_failed_is_still_due(void **state)
     fixture_remove(&f);
 }
 
-static void changes_go_on_while_a_checkpoint_is_taken(void **state)
+static void changes_continue_during_a_checkpoint(void **state)
 {
     enum { COUNT = 20000 };
     struct flight *flights = calloc(COUNT, sizeof(*flights));
@@ -696,7 +696,7 @@ static void changes_go_on_while_a_checkpoint_is_taken(void **state)
     fixture_remove(&f);
 }
 
-static void a_damaged_checkpoint_gives_way_to_the_one_before(void **state)
+static void a_damaged_checkpoint_falls_back_to_the_previous_one(void **state)
 {
     struct alx_error err;
     char path[512];
@@ -727,7 +727,7 @@ static void a_damaged_checkpoint_gives_way_to_the_one_before(void **state)
     fixture_remove(&f);
 }
 
-static void a_damaged_first_checkpoint_gives_way_to_the_log(void **state)
+static void a_lost_first_checkpoint_falls_back_to_the_log(void **state)
 {
     struct alx_error err;
     char path[512];
@@ -749,7 +749,7 @@ static void a_damaged_first_checkpoint_gives_way_to_the_log(void **state)
     fixture_remove(&f);
 }
 
-static void checkpoints_without_one_good_are_data_loss_and_nothing_is_deleted(void **state)
+static void losing_all_checkpoints_is_data_loss_and_deletes_nothing(void **state)
 {
     struct alx_error err;
     char path[512];
@@ -802,7 +802,7 @@ static void a_damaged_closed_segment_is_data_loss(void **state)
     fixture_remove(&f);
 }
 
-static void a_cut_closed_segment_is_data_loss(void **state)
+static void a_truncated_closed_segment_is_data_loss(void **state)
 {
     struct alx_error err;
     char path[512];
@@ -823,8 +823,8 @@ static void a_cut_closed_segment_is_data_loss(void **state)
 
 /* ---------------------------------------------------------------- kill -9 */
 
-/* In a forked child: change one key after the other, note each acknowledged one in shared memory,
- * until killed. */
+/* In a forked child, set one key after another until killed. Record each acknowledgement in shared
+ * memory. */
 static void child_changes(struct fixture *f, _Atomic uint64_t *acknowledged, uint64_t first)
 {
     struct alx_error err;
@@ -881,7 +881,7 @@ static void every_acknowledged_change_survives_kill_9(void **state)
     fixture_remove(&f);
 }
 
-/* What a crash leaves: an open segment. */
+/* Crash a child process so that it leaves an open segment behind. */
 static void crash_with_open_segment(struct fixture *f, uint64_t changes)
 {
     _Atomic uint64_t *acknowledged =
@@ -902,8 +902,8 @@ static void crash_with_open_segment(struct fixture *f, uint64_t changes)
     (void)munmap((void *)(uintptr_t)acknowledged, 4096);
 }
 
-/* The first open segment that holds something. */
-static void used_open_segment(struct fixture *f, char *out, size_t out_bytes, off_t *out_used)
+/* Find the first open segment that contains data. */
+static void find_used_open_segment(struct fixture *f, char *out, size_t out_bytes, off_t *out_used)
 {
     for (unsigned number = 1; number < 100; number++) {
         uint8_t *data;
@@ -932,7 +932,7 @@ static void used_open_segment(struct fixture *f, char *out, size_t out_bytes, of
     fail_msg("no open segment is in use");
 }
 
-static void a_torn_last_write_is_cut_off(void **state)
+static void a_torn_last_write_is_discarded(void **state)
 {
     char path[512];
     struct fixture f;
@@ -943,7 +943,7 @@ static void a_torn_last_write_is_cut_off(void **state)
     fixture_init(&f, "/tmp");
     format(&f);
     crash_with_open_segment(&f, 60);
-    used_open_segment(&f, path, sizeof(path), &used);
+    find_used_open_segment(&f, path, sizeof(path), &used);
     flip_byte(path, used - 1); /* in the last batch */
     start(&f);
     before = count_keys_from(&f, 0);
@@ -995,18 +995,19 @@ static void damage_before_the_last_write_of_an_open_segment_is_data_loss(void **
     fixture_init(&f, "/tmp");
     format(&f);
     crash_with_open_segment(&f, 60);
-    used_open_segment(&f, path, sizeof(path), &used);
+    find_used_open_segment(&f, path, sizeof(path), &used);
     flip_byte(path, used / 2);
     assert_int_equal(try_start(&f, &err), ALX_DATA_LOSS);
     stop(&f);
-    flip_byte(path, used / 2); /* nothing was touched: with the copy restored it goes on */
+    /* the failed start changed nothing, so undoing the damage is enough */
+    flip_byte(path, used / 2);
     start(&f);
     assert_true(count_keys_from(&f, 0) >= 60);
     stop(&f);
     fixture_remove(&f);
 }
 
-/* libraft has two of them ready. */
+/* Create an empty open segment. libraft preallocates two of them. */
 static void make_unused_segment(struct fixture *f)
 {
     char path[128];
@@ -1027,8 +1028,9 @@ static void run_in(const struct fixture *f, const char *command)
     assert_int_equal(system(line), 0);
 }
 
-/* The manifest of a checkpoint from the leader is there, the log that it replaces still is, too. */
-static void a_crash_while_a_checkpoint_replaces_the_log_is_no_damage(void **state)
+/* The manifest of a checkpoint from the leader exists, but the log that it replaces has not been
+ * removed yet. */
+static void a_crash_during_checkpoint_install_is_recoverable(void **state)
 {
     struct alx_error err;
     struct fixture f;
@@ -1049,7 +1051,7 @@ static void a_crash_while_a_checkpoint_replaces_the_log_is_no_damage(void **stat
     start(&f);
     assert_int_equal(count_keys_from(&f, 0), 40);
     stop(&f);
-    crash_with_open_segment(&f, 60); /* what follows the checkpoint keeps its numbers */
+    crash_with_open_segment(&f, 60); /* entries after the checkpoint keep their indexes */
     start(&f);
     assert_true(count_keys_from(&f, 0) >= 60);
     stop(&f);
@@ -1064,9 +1066,9 @@ static bool count_down(void *context, const struct journal_segment_entry *entry)
     return (*left)-- > 0;
 }
 
-/* Makes what libraft's truncation begins with: the first @count entries of the newest segment, under a
- * name of their own; in the journal's folder for now. */
-static void cut_last_segment(struct fixture *f, unsigned count)
+/* Reproduce the first step of libraft's truncation: copy the first @count entries of the newest
+ * segment to a new file. The file is put in the journal's folder for now. */
+static void copy_segment_prefix(struct fixture *f, unsigned count)
 {
     unsigned long long first, last;
     char path[512], shorter[512];
@@ -1092,7 +1094,7 @@ static void cut_last_segment(struct fixture *f, unsigned count)
     free(data);
 }
 
-static void a_crash_while_the_log_is_truncated_is_no_damage(void **state)
+static void a_crash_during_log_truncation_is_recoverable(void **state)
 {
     struct journal_end end;
     struct alx_error err;
@@ -1105,14 +1107,14 @@ static void a_crash_while_the_log_is_truncated_is_no_damage(void **state)
     start(&f);
     set_keys(&f, 0, 20);
     stop(&f);
-    cut_last_segment(&f, 10);
+    copy_segment_prefix(&f, 10);
     start(&f);
     set_keys(&f, 20, 20); /* in another segment */
     stop(&f);
-    run_in(&f, "mv ../0* . && rm ../applied"); /* what is cut off was never applied */
+    run_in(&f, "mv ../0* . && rm ../applied"); /* truncated entries were never applied */
     make_unused_segment(&f);
     must(journal_find_end(f.folder, &end, &err), &err);
-    assert_int_equal(end.index, 11); /* the first segment has one */
+    assert_int_equal(end.index, 11); /* the first segment holds one entry */
     start(&f);
     kept = count_keys_from(&f, 0);
     assert_in_range(kept, 8, 10); /* some entries are the leader's own */
@@ -1126,8 +1128,8 @@ static void a_crash_while_the_log_is_truncated_is_no_damage(void **state)
 
 /* ---------------------------------------------------------------- a full disk */
 
-/* Space for @f on a file system of its own; false where that is not allowed. */
-static bool small_disk(char *mount_point, const char *options)
+/* Mount a small tmpfs. Returns false if mounting is not permitted. */
+static bool mount_small_disk(char *mount_point, const char *options)
 {
     (void)strcpy(mount_point, "/tmp/journal-disk-XXXXXX");
     assert_non_null(mkdtemp(mount_point));
@@ -1170,14 +1172,14 @@ static void wait_until_changes_are(struct fixture *f, bool taken, struct alx_err
     }
 }
 
-static void little_space_refuses_changes_until_there_is_more(void **state)
+static void changes_are_refused_while_disk_space_is_low(void **state)
 {
     char mount_point[64];
     struct alx_error err;
     struct fixture f;
 
     (void)state;
-    if (!small_disk(mount_point, "size=256m")) {
+    if (!mount_small_disk(mount_point, "size=256m")) {
         skip();
     }
     fixture_init(&f, mount_point);
@@ -1201,7 +1203,7 @@ static void little_space_refuses_changes_until_there_is_more(void **state)
     (void)rmdir(mount_point);
 }
 
-/* The check of the free space is out of the way: libraft itself meets the full disk. */
+/* The free space check is disabled, so libraft itself hits the full disk. */
 static void a_full_disk_loses_nothing_that_was_acknowledged(void **state)
 {
     enum { VALUE = 60000, COUNT = 100000 };
@@ -1212,7 +1214,7 @@ static void a_full_disk_loses_nothing_that_was_acknowledged(void **state)
     uint64_t acknowledged = 0, again;
 
     (void)state;
-    if (!small_disk(mount_point, "size=160m")) {
+    if (!mount_small_disk(mount_point, "size=160m")) {
         skip();
     }
     memset(value, 'v', VALUE);
@@ -1226,7 +1228,7 @@ static void a_full_disk_loses_nothing_that_was_acknowledged(void **state)
         struct namespace_result result;
         struct key_change change;
 
-        /* The same key again and again: the log grows, the state does not. */
+        /* Reuse the same keys, so that the log grows but the state does not. */
         key_change_init(&change, acknowledged % 8, value);
         if (journal_change(f.journal, &change.command, &result, &err) != ALX_OK) {
             break;
@@ -1236,7 +1238,7 @@ static void a_full_disk_loses_nothing_that_was_acknowledged(void **state)
     assert_true(err.code == ALX_RESOURCE_EXHAUSTED || err.code == ALX_UNAVAILABLE);
     assert_true(strlen(err.message) > 0);
     assert_true(metric_value(metric_counter("Master.JournalFlushFailure", "")) > 0);
-    assert_true(has_key(&f, 0)); /* reading goes on */
+    assert_true(has_key(&f, 0)); /* reads still work */
     free_disk(mount_point);
     wait_until_changes_are(&f, true, &err);
     set_keys(&f, 100, 20);
@@ -1251,8 +1253,8 @@ static void a_full_disk_loses_nothing_that_was_acknowledged(void **state)
     (void)rmdir(mount_point);
 }
 
-/* The journal closes and opens itself again with the state that it has; who reads meanwhile need not
- * wonder whether another master leads. */
+/* The journal reopens with its current state and keeps its lead term, so readers need not suspect a
+ * change of leader. */
 static void a_write_that_fails_after_a_checkpoint_loads_nothing(void **state)
 {
     uint64_t term;
@@ -1285,7 +1287,7 @@ static void a_write_that_fails_after_a_checkpoint_loads_nothing(void **state)
     fixture_remove(&f);
 }
 
-static void a_checkpoint_that_does_not_fit_is_an_error_and_the_journal_goes_on(void **state)
+static void a_checkpoint_on_a_full_disk_fails_without_stopping_the_journal(void **state)
 {
     enum { VALUE = 60000 };
     char mount_point[64];
@@ -1294,7 +1296,7 @@ static void a_checkpoint_that_does_not_fit_is_an_error_and_the_journal_goes_on(v
     struct fixture f;
 
     (void)state;
-    if (!small_disk(mount_point, "size=256m")) {
+    if (!mount_small_disk(mount_point, "size=256m")) {
         skip();
     }
     memset(value, 'v', VALUE);
@@ -1312,7 +1314,7 @@ static void a_checkpoint_that_does_not_fit_is_an_error_and_the_journal_goes_on(v
     assert_int_equal(journal_checkpoint(f.journal, NULL, &err), ALX_RESOURCE_EXHAUSTED);
     assert_int_equal(count_files(f.folder, "checkpoints", "checkpoint-"), 0);
     free_disk(mount_point);
-    wait_until_changes_are(&f, true, &err); /* the log may have met the full disk as well */
+    wait_until_changes_are(&f, true, &err); /* the log may have hit the full disk too */
     set_key(&f, 100);
     must(journal_checkpoint(f.journal, NULL, &err), &err);
     stop(&f);
@@ -1342,7 +1344,7 @@ static void phase_changed(void *context, enum journal_phase phase)
     atomic_store(&phases->count, index + 1);
 }
 
-static void the_phases_are_told_in_order(void **state)
+static void phases_are_reported_in_order(void **state)
 {
     const int64_t began_ms = clock_wall_ms(clock_real());
     struct phases phases = {0};
@@ -1366,35 +1368,35 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(changes_survive_a_restart),
-        cmocka_unit_test(proposals_in_flight_are_all_answered_and_share_entries),
+        cmocka_unit_test(concurrent_proposals_all_complete_and_are_batched),
         cmocka_unit_test(an_unformatted_folder_is_refused),
         cmocka_unit_test(a_second_master_on_the_same_journal_is_refused),
         cmocka_unit_test(formatting_again_empties_the_journal_and_names_a_new_cluster),
         cmocka_unit_test(a_damaged_identity_is_data_loss),
         cmocka_unit_test(a_command_out_of_bounds_is_refused_before_anything_happens),
-        cmocka_unit_test(the_largest_command_is_taken_and_replayed),
-        cmocka_unit_test(a_command_that_is_no_message_is_an_answer_and_not_the_end),
-        cmocka_unit_test(closing_answers_every_proposal),
+        cmocka_unit_test(the_largest_command_is_accepted_and_replayed),
+        cmocka_unit_test(a_malformed_command_fails_without_stopping_the_journal),
+        cmocka_unit_test(closing_completes_every_proposal),
         cmocka_unit_test(a_checkpoint_and_the_rest_of_the_log_give_the_same_state),
-        cmocka_unit_test(checkpoints_come_by_themselves_and_bound_the_log),
+        cmocka_unit_test(automatic_checkpoints_bound_the_log),
         cmocka_unit_test(a_checkpoint_that_failed_is_still_due),
-        cmocka_unit_test(changes_go_on_while_a_checkpoint_is_taken),
-        cmocka_unit_test(a_damaged_checkpoint_gives_way_to_the_one_before),
-        cmocka_unit_test(a_damaged_first_checkpoint_gives_way_to_the_log),
-        cmocka_unit_test(checkpoints_without_one_good_are_data_loss_and_nothing_is_deleted),
+        cmocka_unit_test(changes_continue_during_a_checkpoint),
+        cmocka_unit_test(a_damaged_checkpoint_falls_back_to_the_previous_one),
+        cmocka_unit_test(a_lost_first_checkpoint_falls_back_to_the_log),
+        cmocka_unit_test(losing_all_checkpoints_is_data_loss_and_deletes_nothing),
         cmocka_unit_test(a_damaged_closed_segment_is_data_loss),
-        cmocka_unit_test(a_cut_closed_segment_is_data_loss),
+        cmocka_unit_test(a_truncated_closed_segment_is_data_loss),
         cmocka_unit_test(every_acknowledged_change_survives_kill_9),
-        cmocka_unit_test(a_torn_last_write_is_cut_off),
+        cmocka_unit_test(a_torn_last_write_is_discarded),
         cmocka_unit_test(a_segment_without_its_first_bytes_is_a_torn_one),
         cmocka_unit_test(damage_before_the_last_write_of_an_open_segment_is_data_loss),
-        cmocka_unit_test(a_crash_while_a_checkpoint_replaces_the_log_is_no_damage),
-        cmocka_unit_test(a_crash_while_the_log_is_truncated_is_no_damage),
-        cmocka_unit_test(little_space_refuses_changes_until_there_is_more),
+        cmocka_unit_test(a_crash_during_checkpoint_install_is_recoverable),
+        cmocka_unit_test(a_crash_during_log_truncation_is_recoverable),
+        cmocka_unit_test(changes_are_refused_while_disk_space_is_low),
         cmocka_unit_test(a_full_disk_loses_nothing_that_was_acknowledged),
         cmocka_unit_test(a_write_that_fails_after_a_checkpoint_loads_nothing),
-        cmocka_unit_test(a_checkpoint_that_does_not_fit_is_an_error_and_the_journal_goes_on),
-        cmocka_unit_test(the_phases_are_told_in_order),
+        cmocka_unit_test(a_checkpoint_on_a_full_disk_fails_without_stopping_the_journal),
+        cmocka_unit_test(phases_are_reported_in_order),
     };
 
     log_set_level(LOG_LEVEL_OFF);

@@ -1,4 +1,4 @@
-/* Journals of masters that were alone, or given up by the others, and meet them again. */
+/* Masters that ran standalone, or were abandoned by a rescue, and then meet the others again. */
 #include "journal_cluster.h"
 
 static size_t leaders_of(struct cluster *cluster)
@@ -18,8 +18,8 @@ static bool is_foreign(struct member *member)
     return journal_phase(member->journal) == JOURNAL_FOREIGN;
 }
 
-/* As on a machine that ran a master of its own, and now has the configuration of the others. */
-static void fill_alone(struct cluster *cluster, struct member *member, uint64_t changes)
+/* Run @member standalone for @changes changes, then give it the cluster's configuration. */
+static void fill_standalone(struct cluster *cluster, struct member *member, uint64_t changes)
 {
     struct alx_error err;
 
@@ -34,7 +34,7 @@ static void fill_alone(struct cluster *cluster, struct member *member, uint64_t 
     member->options.member_count = cluster->count;
 }
 
-static void a_master_that_was_alone_gives_way_to_the_others(void **state)
+static void a_standalone_master_yields_to_the_cluster(void **state)
 {
     struct cluster cluster;
     struct member *stray = &cluster.members[0];
@@ -45,16 +45,16 @@ static void a_master_that_was_alone_gives_way_to_the_others(void **state)
     cluster_start(&cluster);
     set_keys(&cluster, 10);
     stop(stray);
-    fill_alone(&cluster, stray, 100);
+    fill_standalone(&cluster, stray, 100);
     WAIT_FOR(leaders_of(&cluster) == 1);
     start(stray);
     WAIT_FOR(is_foreign(stray) || journal_phase(stray->journal) == JOURNAL_LEADER);
-    assert_true(is_foreign(stray)); /* it has never served */
+    assert_true(is_foreign(stray)); /* it never served */
     assert_int_equal(try_set_key(stray, 0, &err), ALX_UNAVAILABLE);
     assert_non_null(strstr(err.message, "formatJournal"));
     set_keys(&cluster, 10);
 
-    /* It does not forget that when the others are away. */
+    /* It stays foreign while the others are down. */
     for (size_t i = 0; i < 3; i++) {
         stop(&cluster.members[i]);
     }
@@ -71,8 +71,8 @@ static void a_master_that_was_alone_gives_way_to_the_others(void **state)
     cluster_end(&cluster);
 }
 
-/* They are more, but nobody has used them since they were started. */
-static void a_master_in_use_stays_where_others_were_just_started(void **state)
+/* The others are the majority, but have not been used since they started. */
+static void a_master_in_use_does_not_yield_to_newly_started_ones(void **state)
 {
     struct cluster cluster;
     struct member *used = &cluster.members[0];
@@ -86,7 +86,7 @@ static void a_master_in_use_stays_where_others_were_just_started(void **state)
     for (size_t i = 0; i < 3; i++) {
         stop(&cluster.members[i]);
     }
-    fill_alone(&cluster, used, 100);
+    fill_standalone(&cluster, used, 100);
     used->options.served_ms = 200;
     start(used);
     WAIT_FOR(journal_phase(used->journal) == JOURNAL_LEADER);
@@ -99,9 +99,9 @@ static void a_master_in_use_stays_where_others_were_just_started(void **state)
     cluster_end(&cluster);
 }
 
-/* Who is in use stays so, whichever of its masters is restarted and elected. The stray one knows
- * nobody, so it does not give way either. */
-static void a_cluster_in_use_outlives_restarts_beside_another(void **state)
+/* A cluster stays in use whichever of its masters is restarted and elected. The stray master knows
+ * no peers, so it does not yield either. */
+static void a_cluster_in_use_survives_restarts_next_to_a_rival(void **state)
 {
     struct cluster cluster;
     struct member *stray = &cluster.members[0];
@@ -118,7 +118,7 @@ static void a_cluster_in_use_outlives_restarts_beside_another(void **state)
     must_agree(&cluster);
     (void)usleep(1000000);
     stop(stray);
-    fill_alone(&cluster, stray, 10);
+    fill_standalone(&cluster, stray, 10);
     stray->options.members = others;
     stray->options.member_count = 2;
     start(stray);
@@ -126,9 +126,9 @@ static void a_cluster_in_use_outlives_restarts_beside_another(void **state)
     (void)usleep(1000000);
     for (size_t i = 1; i < 3; i++) {
         stop(&cluster.members[i]);
-        cluster.members[i].options.served_ms = 60000; /* so it knows from the other alone */
+        cluster.members[i].options.served_ms = 60000; /* so it can only learn it from its peer */
         start(&cluster.members[i]);
-        (void)usleep(2500000); /* they ask the stray one each second */
+        (void)usleep(2500000); /* they poll the stray master every second */
         WAIT_FOR(leaders_of(&cluster) == 2);
         assert_false(is_foreign(&cluster.members[1]) || is_foreign(&cluster.members[2]));
     }
@@ -136,8 +136,8 @@ static void a_cluster_in_use_outlives_restarts_beside_another(void **state)
     cluster_end(&cluster);
 }
 
-/* All start at once, and the others have more to load. */
-static void a_master_alone_waits_for_those_that_load(void **state)
+/* All masters start together, and the others take longer to load. */
+static void a_standalone_master_waits_for_loading_peers(void **state)
 {
     struct cluster cluster;
     struct member *stray = &cluster.members[0];
@@ -151,10 +151,10 @@ static void a_master_alone_waits_for_those_that_load(void **state)
     for (size_t i = 0; i < 3; i++) {
         stop(&cluster.members[i]);
     }
-    fill_alone(&cluster, stray, 100);
+    fill_standalone(&cluster, stray, 100);
     for (size_t i = 1; i < 3; i++) {
         open_namespace(&cluster.members[i]);
-        namespace_wrlock(cluster.members[i].ns); /* its journal cannot go on */
+        namespace_wrlock(cluster.members[i].ns); /* blocks its journal */
         open_journal(&cluster.members[i]);
     }
     start(stray);
@@ -184,8 +184,8 @@ static void rescue(struct member *member)
     namespace_free(ns);
 }
 
-/* Two of three were given up. They would be a majority. */
-static void those_given_up_by_a_rescue_give_way(void **state)
+/* The rescue abandons two of three masters, which would form a majority. */
+static void masters_abandoned_by_a_rescue_yield(void **state)
 {
     struct cluster cluster;
     struct member *first = &cluster.members[0];
@@ -201,12 +201,12 @@ static void those_given_up_by_a_rescue_give_way(void **state)
     rescue(first);
     start(&cluster.members[1]);
     start(&cluster.members[2]);
-    set_keys(&cluster, 10); /* nobody told them yet */
+    set_keys(&cluster, 10); /* they do not know of the rescue yet */
     start(first);
     WAIT_FOR(is_foreign(&cluster.members[1]) && is_foreign(&cluster.members[2]));
     WAIT_FOR(journal_phase(first->journal) == JOURNAL_LEADER);
 
-    /* They know it without the one that could tell them. */
+    /* They remember it while the rescued master is down. */
     for (size_t i = 0; i < 3; i++) {
         stop(&cluster.members[i]);
     }
@@ -228,8 +228,8 @@ static void those_given_up_by_a_rescue_give_way(void **state)
     cluster_end(&cluster);
 }
 
-/* The third one comes back when only the second, which joined later, can tell it. */
-static void who_joins_a_rescued_cluster_knows_what_it_replaced(void **state)
+/* The third master returns when only the second, which joined after the rescue, is running. */
+static void a_new_member_learns_which_cluster_a_rescue_replaced(void **state)
 {
     struct cluster cluster;
     struct member *first = &cluster.members[0], *second = &cluster.members[1];
@@ -254,29 +254,29 @@ static void who_joins_a_rescued_cluster_knows_what_it_replaced(void **state)
     cluster_end(&cluster);
 }
 
-/* Each was a master alone: the one that knows more goes on, started together or not. */
-static void of_two_masters_that_were_alone_one_serves(void **state)
+/* Both ran standalone. The one with the longer log serves if they start together. */
+static void only_one_of_two_standalone_masters_serves(void **state)
 {
     struct cluster cluster;
     struct member *more = &cluster.members[0], *less = &cluster.members[1];
 
     (void)state;
     cluster_init(&cluster, 2);
-    fill_alone(&cluster, more, 50);
-    fill_alone(&cluster, less, 5);
+    fill_standalone(&cluster, more, 50);
+    fill_standalone(&cluster, less, 5);
     start(more);
     start(less);
     WAIT_FOR(is_foreign(less) && journal_phase(more->journal) == JOURNAL_LEADER);
     stop(less);
-    fill_alone(&cluster, less, 100);
-    start(less); /* who serves already stays */
+    fill_standalone(&cluster, less, 100);
+    start(less); /* a master that already serves keeps serving */
     WAIT_FOR(is_foreign(less));
     assert_int_equal(journal_phase(more->journal), JOURNAL_LEADER);
     cluster_end(&cluster);
 }
 
-/* By whoever leads; @err as it says. */
-static enum alx_code ask_to_take_in(struct cluster *cluster, const char *address,
+/* Add a member through the current leader, which fills @err. */
+static enum alx_code add_via_leader(struct cluster *cluster, const char *address,
                                     struct alx_error *err)
 {
     enum alx_code code;
@@ -287,7 +287,7 @@ static enum alx_code ask_to_take_in(struct cluster *cluster, const char *address
     return code;
 }
 
-/* Nor is it taken into their cluster with what it has. */
+/* A master cannot be added while it holds another cluster's journal. */
 static void a_master_of_another_cluster_is_not_added(void **state)
 {
     struct cluster cluster;
@@ -296,19 +296,19 @@ static void a_master_of_another_cluster_is_not_added(void **state)
 
     (void)state;
     cluster_init(&cluster, 3);
-    for (size_t i = 0; i < 2; i++) { /* the third one is in nobody's configuration */
+    for (size_t i = 0; i < 2; i++) { /* their configuration omits the third master */
         cluster.members[i].options.member_count = 2;
         format(&cluster.members[i]);
         start(&cluster.members[i]);
     }
     set_keys(&cluster, 10);
-    fill_alone(&cluster, stray, 5);
+    fill_standalone(&cluster, stray, 5);
     stray->options.members = &cluster.addresses[2];
     stray->options.member_count = 1;
-    start(stray); /* with a configuration that names it alone, it does not even listen */
+    start(stray); /* as the only configured member, it does not listen */
     WAIT_FOR(journal_phase(stray->journal) == JOURNAL_LEADER);
-    cluster.count = 2; /* the stray one's leadership is none of theirs */
-    assert_int_equal(ask_to_take_in(&cluster, stray->address, &err), ALX_FAILED_PRECONDITION);
+    cluster.count = 2; /* ignore the stray master when looking for the leader */
+    assert_int_equal(add_via_leader(&cluster, stray->address, &err), ALX_FAILED_PRECONDITION);
     assert_non_null(strstr(err.message, "no master answers at"));
     assert_int_equal(take_in_unseen(stray->journal, cluster.members[0].address, &err),
                      ALX_FAILED_PRECONDITION);
@@ -317,7 +317,7 @@ static void a_master_of_another_cluster_is_not_added(void **state)
     stray->options.members = cluster.addresses;
     stray->options.member_count = 3;
     start(stray);
-    assert_int_equal(ask_to_take_in(&cluster, stray->address, &err), ALX_FAILED_PRECONDITION);
+    assert_int_equal(add_via_leader(&cluster, stray->address, &err), ALX_FAILED_PRECONDITION);
     assert_non_null(strstr(err.message, "formatJournal"));
     stop(stray);
     format(stray);
@@ -328,8 +328,8 @@ static void a_master_of_another_cluster_is_not_added(void **state)
     cluster_end(&cluster);
 }
 
-/* Under another name it would have two votes, and one disk. */
-static void a_master_is_added_by_its_own_name_alone(void **state)
+/* Under an alias, it would have two votes but one disk. */
+static void a_master_cannot_be_added_under_an_alias(void **state)
 {
     struct cluster cluster;
     struct alx_error err;
@@ -344,7 +344,7 @@ static void a_master_is_added_by_its_own_name_alone(void **state)
     for (size_t i = 0; i < 3; i++) {
         (void)snprintf(alias, sizeof(alias), "localhost%s",
                        strchr(cluster.members[i].address, ':'));
-        assert_int_equal(ask_to_take_in(&cluster, alias, &err), ALX_FAILED_PRECONDITION);
+        assert_int_equal(add_via_leader(&cluster, alias, &err), ALX_FAILED_PRECONDITION);
         assert_non_null(strstr(err.message, cluster.members[i].address));
     }
     cluster_end(&cluster);
@@ -357,7 +357,7 @@ static uint64_t ms_until_it_leads(bool another_is_new)
     uint64_t since_ms, took_ms;
 
     cluster_init(&cluster, 3);
-    fill_alone(&cluster, first, 5);
+    fill_standalone(&cluster, first, 5);
     if (another_is_new) {
         format(&cluster.members[1]);
         start(&cluster.members[1]);
@@ -370,14 +370,14 @@ static uint64_t ms_until_it_leads(bool another_is_new)
     return took_ms;
 }
 
-/* The others are down, or new: there is nobody to wait for. */
-static void a_master_alone_is_not_kept_waiting(void **state)
+/* The others are down or freshly formatted, so there is no peer to wait for. */
+static void a_standalone_master_does_not_wait_for_down_or_new_peers(void **state)
 {
     (void)state;
     for (unsigned others = 0; others < 2; others++) {
         uint64_t took_ms = UINT64_MAX;
 
-        /* 3,000: it waited, and would do so each time; a slow machine does not. */
+        /* Waiting for peers costs 3,000 ms on every attempt; a slow machine does not. */
         for (unsigned attempt = 0; attempt < 4 && took_ms > 2500; attempt++) {
             took_ms = ms_until_it_leads(others != 0);
         }
@@ -388,16 +388,16 @@ static void a_master_alone_is_not_kept_waiting(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_master_that_was_alone_gives_way_to_the_others),
-        cmocka_unit_test(a_master_in_use_stays_where_others_were_just_started),
-        cmocka_unit_test(a_cluster_in_use_outlives_restarts_beside_another),
-        cmocka_unit_test(a_master_alone_waits_for_those_that_load),
-        cmocka_unit_test(those_given_up_by_a_rescue_give_way),
-        cmocka_unit_test(who_joins_a_rescued_cluster_knows_what_it_replaced),
-        cmocka_unit_test(of_two_masters_that_were_alone_one_serves),
+        cmocka_unit_test(a_standalone_master_yields_to_the_cluster),
+        cmocka_unit_test(a_master_in_use_does_not_yield_to_newly_started_ones),
+        cmocka_unit_test(a_cluster_in_use_survives_restarts_next_to_a_rival),
+        cmocka_unit_test(a_standalone_master_waits_for_loading_peers),
+        cmocka_unit_test(masters_abandoned_by_a_rescue_yield),
+        cmocka_unit_test(a_new_member_learns_which_cluster_a_rescue_replaced),
+        cmocka_unit_test(only_one_of_two_standalone_masters_serves),
         cmocka_unit_test(a_master_of_another_cluster_is_not_added),
-        cmocka_unit_test(a_master_is_added_by_its_own_name_alone),
-        cmocka_unit_test(a_master_alone_is_not_kept_waiting),
+        cmocka_unit_test(a_master_cannot_be_added_under_an_alias),
+        cmocka_unit_test(a_standalone_master_does_not_wait_for_down_or_new_peers),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 /* Several masters' journals in one process, over real disks and loopback connections. */
 #include "journal_cluster.h"
 
-static void three_masters_elect_one_and_have_the_same(void **state)
+static void three_masters_elect_a_leader_and_converge(void **state)
 {
     struct cluster cluster;
 
@@ -18,7 +18,7 @@ static void three_masters_elect_one_and_have_the_same(void **state)
     cluster_end(&cluster);
 }
 
-static void whoever_leads_may_go(void **state)
+static void the_cluster_survives_stopping_any_leader(void **state)
 {
     struct cluster cluster;
 
@@ -38,7 +38,7 @@ static void whoever_leads_may_go(void **state)
     cluster_end(&cluster);
 }
 
-/* As the leader sees it. */
+/* Count the members that the leader considers late. */
 static size_t count_late(struct cluster *cluster)
 {
     struct journal_member members[JOURNAL_MEMBERS_MAX];
@@ -51,7 +51,7 @@ static size_t count_late(struct cluster *cluster)
     return late;
 }
 
-static void who_lacks_one_change_for_seconds_is_late(void **state)
+static void a_member_missing_a_change_for_seconds_is_late(void **state)
 {
     struct cluster cluster;
     struct member *standby;
@@ -73,7 +73,7 @@ static void who_lacks_one_change_for_seconds_is_late(void **state)
     cluster_end(&cluster);
 }
 
-/* Removing segments below this folder takes its time. */
+/* unlink() of segments below this folder is slow. */
 static _Atomic(const char *) slow_folder;
 static _Atomic bool removing;
 
@@ -89,8 +89,8 @@ int unlink(const char *path)
     return unlinkat(AT_FDCWD, path, 0);
 }
 
-/* What only an old leader has is taken back when it returns. */
-static void a_master_may_go_while_its_log_is_truncated(void **state)
+/* Entries that only the old leader has are truncated when it returns. */
+static void a_master_can_stop_during_log_truncation(void **state)
 {
     struct cluster cluster;
     struct member *old = NULL;
@@ -102,7 +102,7 @@ static void a_master_may_go_while_its_log_is_truncated(void **state)
     cluster_start(&cluster);
     set_keys(&cluster, 20);
     must_agree(&cluster);
-    /* Who does not lead any more by then refuses the change, and has nothing to take back. */
+    /* A leader that has already stepped down rejects the change and has nothing to truncate. */
     for (unsigned attempt = 0; !taken; attempt++) {
         assert_in_range(attempt, 0, 9);
         old = wait_for_leader(&cluster);
@@ -133,8 +133,8 @@ static void a_master_may_go_while_its_log_is_truncated(void **state)
     cluster_end(&cluster);
 }
 
-/* Without a majority there are neither changes nor reads; what waits is answered. */
-static void a_leader_without_a_majority_gives_up(void **state)
+/* Without a majority, neither changes nor reads are served, and pending changes fail. */
+static void a_leader_without_a_majority_steps_down(void **state)
 {
     struct cluster cluster;
     struct member *leader;
@@ -165,7 +165,7 @@ static void a_leader_without_a_majority_gives_up(void **state)
     cluster_end(&cluster);
 }
 
-static void an_emptied_master_is_brought_up_to_date(void **state)
+static void a_reformatted_master_catches_up(void **state)
 {
     struct cluster cluster;
     struct member *emptied;
@@ -191,10 +191,10 @@ static void an_emptied_master_is_brought_up_to_date(void **state)
     cluster_end(&cluster);
 }
 
-/* Its journal knows nothing of others; the new masters are formatted for three. */
+/* The first master's journal has no peers. The new masters are formatted for three. */
 static void one_master_becomes_three(void **state)
 {
-    const bool *on_disk = *state; /* the metastore of each */
+    const bool *on_disk = *state; /* per member: use the on-disk metastore */
     struct journal_member members[JOURNAL_MEMBERS_MAX];
     struct metric *installs = metric_timer("Master.EmbeddedJournalSnapshotInstallTimer", "");
     int64_t installs_before = metric_value(installs);
@@ -221,7 +221,7 @@ static void one_master_becomes_three(void **state)
     }
     WAIT_FOR(journal_members(first->journal, members, JOURNAL_MEMBERS_MAX) == 3 &&
              members[0].voter && members[1].voter && members[2].voter);
-    assert_true(metric_value(installs) > installs_before); /* alone it kept no log for them */
+    assert_true(metric_value(installs) > installs_before); /* standalone, it kept no log for them */
     set_keys(&cluster, 100);
     must_agree(&cluster);
     stop(first);
@@ -231,8 +231,9 @@ static void one_master_becomes_three(void **state)
     cluster_end(&cluster);
 }
 
-/* By whoever leads. */
-static enum alx_code hand_on(struct cluster *cluster, const char *address, struct alx_error *err)
+/* Ask the current leader to transfer leadership to @address. */
+static enum alx_code transfer_leadership(struct cluster *cluster, const char *address,
+                                         struct alx_error *err)
 {
     enum alx_code code;
 
@@ -242,7 +243,7 @@ static enum alx_code hand_on(struct cluster *cluster, const char *address, struc
     return code;
 }
 
-static void the_leadership_is_handed_on(void **state)
+static void leadership_can_be_transferred(void **state)
 {
     struct cluster cluster;
     struct member *leader, *next;
@@ -252,12 +253,12 @@ static void the_leadership_is_handed_on(void **state)
     cluster_init(&cluster, 3);
     cluster_start(&cluster);
     set_keys(&cluster, 10);
-    assert_int_equal(hand_on(&cluster, "127.0.0.1:1", &err), ALX_NOT_FOUND);
+    assert_int_equal(transfer_leadership(&cluster, "127.0.0.1:1", &err), ALX_NOT_FOUND);
     leader = wait_for_leader(&cluster);
     next = leader == &cluster.members[2] ? &cluster.members[0] : &cluster.members[2];
     assert_int_equal(journal_transfer(next->journal, NULL, 1000, &err), ALX_UNAVAILABLE);
-    /* Until the last one is up to date it is refused. */
-    WAIT_FOR(hand_on(&cluster, next->address, &err) == ALX_OK);
+    /* The transfer is refused until the target has caught up. */
+    WAIT_FOR(transfer_leadership(&cluster, next->address, &err) == ALX_OK);
     WAIT_FOR(journal_phase(next->journal) == JOURNAL_LEADER);
     WAIT_FOR(journal_transfer(next->journal, NULL, 5000, &err) == ALX_OK ||
              journal_phase(next->journal) == JOURNAL_FOLLOWER);
@@ -267,8 +268,8 @@ static void the_leadership_is_handed_on(void **state)
     cluster_end(&cluster);
 }
 
-/* Also while the leader still thinks that the other one is there. */
-static void who_is_needed_for_a_majority_stays(void **state)
+/* This holds even while the leader still believes that the dead member is reachable. */
+static void a_member_needed_for_the_majority_is_not_removed(void **state)
 {
     struct journal_member members[JOURNAL_MEMBERS_MAX];
     struct cluster cluster;
@@ -291,7 +292,7 @@ static void who_is_needed_for_a_majority_stays(void **state)
     cluster_end(&cluster);
 }
 
-static void members_are_taken_out_and_in(void **state)
+static void members_are_removed_and_added(void **state)
 {
     struct journal_member members[JOURNAL_MEMBERS_MAX];
     struct cluster cluster;
@@ -307,14 +308,14 @@ static void members_are_taken_out_and_in(void **state)
     other = leader == &cluster.members[2] ? &cluster.members[0] : &cluster.members[2];
     assert_int_not_equal(take_out(leader->journal, leader->address, &err), ALX_OK);
     stop(other);
-    /* Refused while the third one, which is needed then, has not answered for a moment. */
+    /* Refused while the third member, which the majority would need, has not replied recently. */
     WAIT_FOR((code = change_members(&cluster, take_out, other->address, ALX_NOT_FOUND)) !=
              ALX_FAILED_PRECONDITION);
     assert_int_equal(code, ALX_OK);
     assert_int_equal(change_members(&cluster, take_out, other->address, ALX_OK), ALX_NOT_FOUND);
     set_keys(&cluster, 10);
     assert_int_equal(change_members(&cluster, take_in, other->address, ALX_OK),
-                     ALX_FAILED_PRECONDITION); /* nobody is there */
+                     ALX_FAILED_PRECONDITION); /* the member is down */
     assert_int_equal(change_members(&cluster, take_in_unseen, other->address, ALX_ALREADY_EXISTS),
                      ALX_OK);
     assert_int_equal(change_members(&cluster, take_in, other->address, ALX_OK), ALX_ALREADY_EXISTS);
@@ -326,8 +327,8 @@ static void members_are_taken_out_and_in(void **state)
     cluster_end(&cluster);
 }
 
-/* Somebody restored its machine, or a copy of its folder. */
-static void a_master_that_went_back_in_time_catches_up(void **state)
+/* The master's machine or its folder was restored from an old copy. */
+static void a_master_restored_from_an_old_copy_catches_up(void **state)
 {
     struct cluster cluster;
     struct member *leader, *other;
@@ -355,7 +356,7 @@ static void a_master_that_went_back_in_time_catches_up(void **state)
     cluster_end(&cluster);
 }
 
-/* What the leader knows of it. */
+/* Return true if the leader knows that @member's disk is full. */
 static bool is_known_to_be_full(struct cluster *cluster, const struct member *member)
 {
     struct journal_member members[JOURNAL_MEMBERS_MAX];
@@ -369,8 +370,8 @@ static bool is_known_to_be_full(struct cluster *cluster, const struct member *me
     return false;
 }
 
-/* *state: is it its metastore's disk that is full, or its journal's? */
-static void a_master_without_room_lets_another_lead(void **state)
+/* *state selects the full disk: true for the metastore's, false for the journal's. */
+static void a_master_with_a_full_disk_transfers_leadership(void **state)
 {
     const bool *metastore = *state;
     struct cluster cluster;
@@ -384,15 +385,15 @@ static void a_master_without_room_lets_another_lead(void **state)
     stop(full);
     full->on_disk = *metastore;
     *(*metastore ? &full->metastore_free_min : &full->options.free_bytes_min) =
-        UINT64_MAX; /* nothing is enough */
+        UINT64_MAX; /* no disk has this much free space */
     start(full);
     set_keys(&cluster, 10);
     WAIT_FOR(is_known_to_be_full(&cluster, full));
-    WAIT_FOR(hand_on(&cluster, full->address, &err) == ALX_FAILED_PRECONDITION &&
+    WAIT_FOR(transfer_leadership(&cluster, full->address, &err) == ALX_FAILED_PRECONDITION &&
              strstr(err.message, "its disk is full") != NULL);
     must_agree(&cluster);
-    /* It stands for election at once, and they only when they hear no leader for a while: so it wins,
-     * and passes it on. */
+    /* The full master stands for election at once, the others only after an election timeout. So it
+     * wins, and then transfers leadership. */
     for (size_t i = 0; i < 3; i++) {
         if (&cluster.members[i] != full) {
             stop(&cluster.members[i]);
@@ -405,7 +406,7 @@ static void a_master_without_room_lets_another_lead(void **state)
     }
     WAIT_FOR(leader_of(&cluster) != NULL && leader_of(&cluster) != full);
     WAIT_FOR(is_known_to_be_full(&cluster, full));
-    journal_pause_elections(full->journal, true); /* from here on it leads only if it is told to */
+    journal_pause_elections(full->journal, true); /* from now on it can only lead by transfer */
     (void)!journal_transfer(wait_for_leader(&cluster)->journal, NULL, 2000, &err);
     assert_true(wait_for_leader(&cluster) != full);
     set_keys(&cluster, 10);
@@ -442,21 +443,21 @@ int main(void)
 {
     static bool heap[] = {false, false, false}, disk[] = {true, false, true};
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(three_masters_elect_one_and_have_the_same),
-        cmocka_unit_test(whoever_leads_may_go),
-        cmocka_unit_test(who_lacks_one_change_for_seconds_is_late),
-        cmocka_unit_test(a_master_may_go_while_its_log_is_truncated),
-        cmocka_unit_test(a_leader_without_a_majority_gives_up),
-        cmocka_unit_test(an_emptied_master_is_brought_up_to_date),
+        cmocka_unit_test(three_masters_elect_a_leader_and_converge),
+        cmocka_unit_test(the_cluster_survives_stopping_any_leader),
+        cmocka_unit_test(a_member_missing_a_change_for_seconds_is_late),
+        cmocka_unit_test(a_master_can_stop_during_log_truncation),
+        cmocka_unit_test(a_leader_without_a_majority_steps_down),
+        cmocka_unit_test(a_reformatted_master_catches_up),
         cmocka_unit_test_prestate(one_master_becomes_three, heap),
         {"one_master_with_a_metastore_on_disk_becomes_three", one_master_becomes_three, NULL, NULL,
          disk},
-        cmocka_unit_test(the_leadership_is_handed_on),
-        cmocka_unit_test(who_is_needed_for_a_majority_stays),
-        cmocka_unit_test(members_are_taken_out_and_in),
-        cmocka_unit_test(a_master_that_went_back_in_time_catches_up),
-        cmocka_unit_test_prestate(a_master_without_room_lets_another_lead, &heap[0]),
-        cmocka_unit_test_prestate(a_master_without_room_lets_another_lead, &disk[0]),
+        cmocka_unit_test(leadership_can_be_transferred),
+        cmocka_unit_test(a_member_needed_for_the_majority_is_not_removed),
+        cmocka_unit_test(members_are_removed_and_added),
+        cmocka_unit_test(a_master_restored_from_an_old_copy_catches_up),
+        cmocka_unit_test_prestate(a_master_with_a_full_disk_transfers_leadership, &heap[0]),
+        cmocka_unit_test_prestate(a_master_with_a_full_disk_transfers_leadership, &disk[0]),
         cmocka_unit_test(bad_members_are_refused),
     };
 

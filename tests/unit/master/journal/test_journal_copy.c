@@ -1,4 +1,4 @@
-/* The whole state out of a journal, into another, as text, and on alone. */
+/* Exporting, importing, dumping and rescuing a journal's state. */
 #include "namespace_fixture.h"
 
 #include <dirent.h>
@@ -15,11 +15,11 @@
 #include "master/journal/journal_dump.h"
 
 #define READY_MS 60000u
-#define MANY 40000u /* more than one piece */
+#define MANY 40000u /* enough files for several import pieces */
 
 struct fixture {
     char folder[64];
-    char state[64]; /* a folder for files of states */
+    char state[64]; /* folder for checkpoint files */
     struct journal_options options;
     struct namespace *ns;
     struct journal *journal;
@@ -32,7 +32,7 @@ static void must(enum alx_code code, const struct alx_error *err)
     }
 }
 
-/* On the metastore that the group of tests has; it outlives the namespace. */
+/* Open a namespace on the test group's metastore, which outlives the namespace. */
 static enum alx_code open_namespace(struct fixture *f, struct namespace **out,
                                     struct alx_error *err)
 {
@@ -104,7 +104,7 @@ static void fixture_end(struct fixture *f)
     assert_int_equal(system(command), 0);
 }
 
-/* The state of a namespace with a root and @files, open. */
+/* Write a checkpoint of a namespace with a root and @files files. Returns an open descriptor. */
 static int state_of(struct fixture *f, unsigned files, uint64_t *out_next_container)
 {
     struct namespace *ns = fixture_namespace(NULL);
@@ -165,7 +165,7 @@ static enum alx_code try_set_key(struct fixture *f, const char *value, struct al
 
 /* ---------------------------------------------------------------- import and export */
 
-static void what_is_imported_is_there_after_a_restart(void **state)
+static void an_import_survives_a_restart(void **state)
 {
     struct fixture f;
     struct alx_error err;
@@ -178,7 +178,7 @@ static void what_is_imported_is_there_after_a_restart(void **state)
     must(journal_import(f.journal, fd, &err), &err);
     (void)close(fd);
     assert_int_equal(files_in(&f), MANY);
-    /* What workers kept of files that the state does not know is no new file's. */
+    /* New files must not reuse the ids of blocks that workers cached after the export. */
     assert_true(namespace_allocate(f.ns, 1) > next + 1000000);
     hash = hash_of(&f);
     for (unsigned restart = 0; restart < 2; restart++) {
@@ -191,7 +191,7 @@ static void what_is_imported_is_there_after_a_restart(void **state)
     fixture_end(&f);
 }
 
-static void a_namespace_that_is_there_is_not_replaced(void **state)
+static void an_import_does_not_replace_an_existing_namespace(void **state)
 {
     struct fixture f;
     struct alx_error err;
@@ -230,8 +230,8 @@ static enum alx_code propose_first_piece(struct fixture *f, int fd, struct alx_e
     return journal_change(f->journal, &command, NULL, err);
 }
 
-/* As when the leader dies midway. */
-static void an_import_that_broke_off_can_begin_again_or_be_given_up(void **state)
+/* This happens when the leader dies during an import. */
+static void an_interrupted_import_can_be_restarted_or_abandoned(void **state)
 {
     struct fixture f;
     struct alx_error err;
@@ -246,7 +246,8 @@ static void an_import_that_broke_off_can_begin_again_or_be_given_up(void **state
     start(&f);
     assert_true(namespace_is_empty(f.ns));
     must(try_set_key(&f, "gives it up", &err), &err);
-    must(journal_checkpoint(f.journal, NULL, &err), &err); /* none is taken during an import */
+    /* no checkpoint is taken during an import */
+    must(journal_checkpoint(f.journal, NULL, &err), &err);
     must(propose_first_piece(&f, fd, &err), &err);
     must(journal_import(f.journal, fd, &err), &err);
     assert_int_equal(files_in(&f), 1000);
@@ -255,10 +256,10 @@ static void an_import_that_broke_off_can_begin_again_or_be_given_up(void **state
     fixture_end(&f);
 }
 
-/* Before anything is imported. */
-static void a_damaged_state_is_found_out(void **state)
+/* Damage is detected before anything is imported. */
+static void a_damaged_checkpoint_is_detected(void **state)
 {
-    struct checkpoint checkpoint, cut;
+    struct checkpoint checkpoint, truncated;
     struct fixture f;
     struct alx_error err;
     uint64_t next;
@@ -278,15 +279,15 @@ static void a_damaged_state_is_found_out(void **state)
     must(checkpoint_verify(f.state, &checkpoint, NULL, &err), &err);
     for (off_t less = 1; less < (off_t)checkpoint.bytes; less = 2 * less + 1) {
         assert_int_equal(ftruncate(fd, (off_t)checkpoint.bytes - less), 0);
-        /* Its last bytes may look like an end. */
-        assert_true(checkpoint_peek(fd, &cut, &err) == ALX_DATA_LOSS ||
-                    checkpoint_verify(f.state, &cut, NULL, &err) == ALX_DATA_LOSS);
+        /* The last bytes of the truncated file may look like a valid trailer. */
+        assert_true(checkpoint_peek(fd, &truncated, &err) == ALX_DATA_LOSS ||
+                    checkpoint_verify(f.state, &truncated, NULL, &err) == ALX_DATA_LOSS);
     }
     (void)close(fd);
     fixture_end(&f);
 }
 
-static void what_is_exported_can_be_imported(void **state)
+static void an_export_can_be_imported(void **state)
 {
     struct fixture from, to;
     struct checkpoint checkpoint;
@@ -312,7 +313,7 @@ static void what_is_exported_can_be_imported(void **state)
     fixture_end(&to);
 }
 
-/* ---------------------------------------------------------------- as text */
+/* ---------------------------------------------------------------- dump */
 
 struct lines {
     char *text;
@@ -354,7 +355,7 @@ static enum alx_code dump(const struct fixture *f, uint64_t first, struct lines 
     return code;
 }
 
-static void a_stopped_journal_is_written_as_json(void **state)
+static void a_stopped_journal_is_dumped_as_json(void **state)
 {
     struct fixture f;
     struct lines lines;
@@ -369,7 +370,7 @@ static void a_stopped_journal_is_written_as_json(void **state)
     (void)close(fd);
     must(journal_checkpoint(f.journal, NULL, &err), &err);
     must(try_set_key(&f, "\xff no UTF-8", &err), &err);
-    assert_int_equal(dump(&f, 0, &lines, &err), ALX_ALREADY_EXISTS); /* it runs */
+    assert_int_equal(dump(&f, 0, &lines, &err), ALX_ALREADY_EXISTS); /* the journal is running */
     stop(&f);
     must(dump(&f, 0, &lines, &err), &err);
     assert_int_equal(lines.inodes, 101);
@@ -380,7 +381,7 @@ static void a_stopped_journal_is_written_as_json(void **state)
     fixture_end(&f);
 }
 
-/* The largest file that libraft has open: the one that is written. */
+/* Find a closed segment that holds more than one entry. */
 static void find_segment(const struct fixture *f, char *out, size_t out_bytes)
 {
     char folder[80];
@@ -402,7 +403,7 @@ static void find_segment(const struct fixture *f, char *out, size_t out_bytes)
     assert_true(out[0] != '\0');
 }
 
-static void a_damaged_journal_is_written_as_far_as_it_can_be_read(void **state)
+static void a_damaged_journal_is_dumped_up_to_the_damage(void **state)
 {
     struct fixture f;
     struct lines lines;
@@ -430,7 +431,7 @@ static void a_damaged_journal_is_written_as_far_as_it_can_be_read(void **state)
     fixture_end(&f);
 }
 
-/* ---------------------------------------------------------------- alone */
+/* ---------------------------------------------------------------- rescue */
 
 static const char *const three[] = {"127.0.0.1:19200", "127.0.0.1:19201", "127.0.0.1:19202"};
 
@@ -467,7 +468,7 @@ static void a_rescued_master_has_all_its_changes_and_a_new_cluster(void **state)
     hash = hash_of(&f);
     must(journal_checkpoint(f.journal, &index, &err), &err);
     journal_status(f.journal, &before);
-    assert_int_equal(rescue(&f, copy, &err), ALX_ALREADY_EXISTS); /* it runs */
+    assert_int_equal(rescue(&f, copy, &err), ALX_ALREADY_EXISTS); /* the journal is running */
     stop(&f);
     must(journal_find_end(f.folder, &end, &err), &err);
     assert_int_equal(end.index, index);
@@ -502,9 +503,9 @@ static off_t bytes_of(const struct fixture *f, const char *name)
     return stat(path, &status) == 0 ? status.st_size : -1;
 }
 
-static void old_states_go_and_leave_what_others_have(void **state)
+static void removing_old_checkpoints_spares_links_and_open_files(void **state)
 {
-    const off_t bytes = 9 << 20; /* several steps */
+    const off_t bytes = 9 << 20; /* large enough to be removed in several steps */
     _Atomic bool hurry = false;
     char name[6][CHECKPOINT_NAME_BYTES], from[160], to[160];
     struct fixture f;
@@ -531,7 +532,7 @@ static void old_states_go_and_leave_what_others_have(void **state)
     assert_int_equal(status.st_size, bytes);
     assert_int_equal(close(reading), 0);
     assert_int_equal(bytes_of(&f, name[3]), -1);
-    assert_int_equal(bytes_of(&f, name[4]), bytes); /* the last before it */
+    assert_int_equal(bytes_of(&f, name[4]), bytes); /* the previous checkpoint is kept */
     assert_int_equal(bytes_of(&f, name[5]), bytes);
     fixture_end(&f);
 }
@@ -539,16 +540,16 @@ static void old_states_go_and_leave_what_others_have(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_imported_is_there_after_a_restart),
-        cmocka_unit_test(a_namespace_that_is_there_is_not_replaced),
-        cmocka_unit_test(an_import_that_broke_off_can_begin_again_or_be_given_up),
-        cmocka_unit_test(a_damaged_state_is_found_out),
-        cmocka_unit_test(what_is_exported_can_be_imported),
-        cmocka_unit_test(a_stopped_journal_is_written_as_json),
-        cmocka_unit_test(a_damaged_journal_is_written_as_far_as_it_can_be_read),
+        cmocka_unit_test(an_import_survives_a_restart),
+        cmocka_unit_test(an_import_does_not_replace_an_existing_namespace),
+        cmocka_unit_test(an_interrupted_import_can_be_restarted_or_abandoned),
+        cmocka_unit_test(a_damaged_checkpoint_is_detected),
+        cmocka_unit_test(an_export_can_be_imported),
+        cmocka_unit_test(a_stopped_journal_is_dumped_as_json),
+        cmocka_unit_test(a_damaged_journal_is_dumped_up_to_the_damage),
         cmocka_unit_test(a_journal_that_was_never_filled_is_not_rescued),
         cmocka_unit_test(a_rescued_master_has_all_its_changes_and_a_new_cluster),
-        cmocka_unit_test(old_states_go_and_leave_what_others_have),
+        cmocka_unit_test(removing_old_checkpoints_spares_links_and_open_files),
     };
 
     return cmocka_run_group_tests_name("HEAP", tests, NULL, NULL) +

@@ -1,4 +1,4 @@
-/* Messages as JSON: what is set is there, readable, and nothing else. */
+/* Protobuf messages as JSON: exactly the fields that are set appear, in readable form. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,7 +20,7 @@ static void assert_json(const ProtobufCMessage *message, const char *expected)
     json_decref(json);
 }
 
-static void what_is_not_set_is_left_out(void **state)
+static void unset_fields_are_omitted(void **state)
 {
     Alluxd__Journal__Command command = ALLUXD__JOURNAL__COMMAND__INIT;
     Alluxd__Journal__OptionalAttrs opt_attrs = ALLUXD__JOURNAL__OPTIONAL_ATTRS__INIT;
@@ -78,7 +78,7 @@ static void secrets_are_not_shown(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_not_set_is_left_out),
+        cmocka_unit_test(unset_fields_are_omitted),
         cmocka_unit_test(every_kind_of_field_is_shown),
         cmocka_unit_test(secrets_are_not_shown),
     };

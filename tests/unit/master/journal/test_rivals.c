@@ -23,8 +23,8 @@ static struct cluster_claim claim_of(const char *id, unsigned kind)
                                   .served = kind / 18 != 0};
 }
 
-/* Whatever the two are: never both; and one of them, where both serve or are about to. */
-static void one_of_two_gives_way(void **state)
+/* For any two claims, at most one yields. Exactly one yields if both serve or are about to. */
+static void one_of_two_rivals_yields(void **state)
 {
     (void)state;
     for (unsigned i = 0; i < 36; i++) {
@@ -38,7 +38,7 @@ static void one_of_two_gives_way(void **state)
     }
 }
 
-static void who_was_given_up_gives_way_whatever_it_has(void **state)
+static void a_replaced_cluster_always_yields(void **state)
 {
     struct cluster_claim old = claim_of(A, 5), rescued = claim_of(B, 0);
 
@@ -50,7 +50,7 @@ static void who_was_given_up_gives_way_whatever_it_has(void **state)
     assert_false(cluster_may_give_way(&rescued, &old));
 }
 
-static void nobody_gives_way_to_who_cannot_serve(void **state)
+static void no_cluster_yields_to_one_that_cannot_serve(void **state)
 {
     struct cluster_claim alone = claim_of(A, 0), other = claim_of(B, 4);
 
@@ -59,38 +59,38 @@ static void nobody_gives_way_to_who_cannot_serve(void **state)
     assert_true(cluster_may_give_way(&alone, &other));
     other.led = true;
     assert_true(cluster_gives_way(&alone, &other));
-    other.joined = false; /* fresh */
+    other.joined = false; /* freshly formatted */
     assert_false(cluster_gives_way(&alone, &other));
     other.joined = true;
-    other.voters = 0; /* it has given way itself */
+    other.voters = 0; /* it has yielded itself */
     assert_false(cluster_gives_way(&alone, &other));
     other.loading = true;
     assert_false(cluster_gives_way(&alone, &other));
     assert_true(cluster_may_give_way(&alone, &other));
-    other = claim_of(A, 5); /* of the same cluster */
+    other = claim_of(A, 5); /* the same cluster */
     assert_false(cluster_gives_way(&alone, &other));
 }
 
-static void who_is_in_use_stays_where_others_were_just_started(void **state)
+static void a_cluster_in_use_does_not_yield_to_a_newly_started_one(void **state)
 {
     struct cluster_claim alone = claim_of(A, 1), more = claim_of(B, 5);
 
     (void)state;
-    assert_true(cluster_gives_way(&alone, &more)); /* both were */
+    assert_true(cluster_gives_way(&alone, &more)); /* both were just started */
     alone.served = true;
     assert_false(cluster_gives_way(&alone, &more));
     assert_true(cluster_gives_way(&more, &alone));
-    more.led = false; /* it was started a moment ago, and its cluster may be in use */
+    more.led = false; /* it just started, and its cluster may be in use */
     assert_false(cluster_gives_way(&more, &alone));
-    more.was_led = true; /* its leader has given way already */
+    more.was_led = true; /* its leader has already yielded */
     assert_true(cluster_gives_way(&more, &alone));
-    more.served = true; /* it only elects another */
+    more.served = true; /* it is only electing a new leader */
     assert_false(cluster_gives_way(&more, &alone));
     more.led = true;
     assert_true(cluster_gives_way(&alone, &more));
 }
 
-static void the_last_clusters_given_up_are_remembered(void **state)
+static void the_last_replaced_clusters_are_remembered(void **state)
 {
     char replaces[CLUSTER_REPLACES_BYTES] = "", id[CLUSTER_ID_BYTES];
 
@@ -114,11 +114,11 @@ static void the_last_clusters_given_up_are_remembered(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_of_two_gives_way),
-        cmocka_unit_test(who_was_given_up_gives_way_whatever_it_has),
-        cmocka_unit_test(nobody_gives_way_to_who_cannot_serve),
-        cmocka_unit_test(who_is_in_use_stays_where_others_were_just_started),
-        cmocka_unit_test(the_last_clusters_given_up_are_remembered),
+        cmocka_unit_test(one_of_two_rivals_yields),
+        cmocka_unit_test(a_replaced_cluster_always_yields),
+        cmocka_unit_test(no_cluster_yields_to_one_that_cannot_serve),
+        cmocka_unit_test(a_cluster_in_use_does_not_yield_to_a_newly_started_one),
+        cmocka_unit_test(the_last_replaced_clusters_are_remembered),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

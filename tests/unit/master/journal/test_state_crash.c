@@ -1,8 +1,8 @@
-/* kill -9 at any moment: what was acknowledged is there afterwards, once. The killed process is
- * this program again (a mere fork would lack the threads that RocksDB has started here), which
- * opens the journal, proposes without pause and notes in shared memory what was acknowledged;
- * checkpoints are taken all the time meanwhile. On either metastore, and with another one at each
- * start. */
+/* After kill -9 at any moment, every acknowledged change is present exactly once. The victim is
+ * this program, re-executed, because a plain fork would lack the threads that RocksDB has started
+ * here. It opens the journal, proposes changes continuously and records acknowledgements in shared
+ * memory, while checkpoints are taken frequently. The test runs on each metastore, and also
+ * alternates between them. */
 #include <dirent.h>
 #include <ftw.h>
 #include <signal.h>
@@ -23,23 +23,23 @@
 #define ROUNDS (3u + EFFORT(9u))
 
 struct shared {
-    _Atomic uint32_t started;                  /* names from 0 to here were proposed */
+    _Atomic uint32_t started;                  /* names below this number were proposed */
     _Atomic uint8_t acknowledged[CHANGES_MAX]; /* by name */
     _Atomic uint32_t acknowledged_count;
-    _Atomic uint32_t repeated; /* changes that an earlier life had made */
+    _Atomic uint32_t repeated; /* changes already made by an earlier run */
 };
 
 static struct shared *shared;
-static int shared_fd; /* its memory, for the child */
+static int shared_fd; /* backs @shared; passed to the child */
 static char folder[64];
 
-enum stores { ON_HEAP, ON_DISK, IN_TURN };
+enum stores { ON_HEAP, ON_DISK, ALTERNATING };
 static enum stores stores;
 static unsigned starts;
 
 static struct namespace *new_namespace(void)
 {
-    bool disk = stores == ON_DISK || (stores == IN_TURN && starts % 2 == 1);
+    bool disk = stores == ON_DISK || (stores == ALTERNATING && starts % 2 == 1);
     struct metastore_rocks_options rocks;
     struct namespace_options options = {.rocks = disk ? &rocks : NULL};
     struct namespace *ns = NULL;
@@ -89,7 +89,7 @@ static int set_up(void **state)
 
     stores = *(enum stores *)*state;
     starts = 0;
-    shared_fd = memfd_create("shared", 0); /* open in the child, too */
+    shared_fd = memfd_create("shared", 0); /* inherited by the child */
     assert_true(shared_fd >= 0);
     assert_int_equal(ftruncate(shared_fd, sizeof(*shared)), 0);
     map_shared();
@@ -198,7 +198,7 @@ static _Noreturn void child_main(void)
             _exit(5);
         }
     }
-    /* What the life before proposed last and heard nothing of is proposed once more. */
+    /* Retry the previous run's last proposals, which may be unacknowledged. */
     {
         uint32_t started = shared->started;
 
@@ -235,14 +235,14 @@ static void check_state(bool *out_checkpoint)
     for (uint32_t i = 0; i < started; i++) {
         char name[32];
         struct inode_view view;
-        bool there;
+        bool found;
 
         (void)snprintf(name, sizeof(name), "%u", i);
-        there = namespace_child(ns, INODE_ROOT_ID, name, strlen(name), &view);
-        if (shared->acknowledged[i] && !there) {
+        found = namespace_child(ns, INODE_ROOT_ID, name, strlen(name), &view);
+        if (shared->acknowledged[i] && !found) {
             fail_msg("change %u was acknowledged and is lost", i);
         }
-        present += there;
+        present += found;
     }
     namespace_counts(ns, &counts);
     assert_int_equal(counts.files, present);
@@ -269,13 +269,13 @@ static pid_t start_child(void)
     return child;
 }
 
-static void what_was_acknowledged_survives_kill_9(void **state)
+static void acknowledged_changes_survive_kill_9(void **state)
 {
     bool checkpoint = false;
 
     (void)state;
-    /* A kill may come when no change is made but not acknowledged, and each one before a checkpoint is
-     * whole: then there are more rounds. */
+    /* Run extra rounds until one kill has left a change applied but unacknowledged, and one
+     * checkpoint has completed. */
     for (unsigned round = 0;
          round < ROUNDS || ((shared->repeated == 0 || !checkpoint) && round < ROUNDS * 5);
          round++) {
@@ -284,9 +284,9 @@ static void what_was_acknowledged_survives_kill_9(void **state)
         pid_t child = start_child();
         int status = 0;
 
-        starts++; /* the look afterwards has the other metastore */
+        starts++; /* when alternating, the check uses the other metastore */
         assert_true(child > 0);
-        /* Some hundreds further, then at a moment that differs from round to round. */
+        /* Kill after a few hundred more changes; the number varies by round. */
         while (shared->acknowledged_count < before + 300 + round % ROUNDS * 130 &&
                clock_mono_ms(clock_real()) < deadline) {
             assert_int_equal(waitpid(child, &status, WNOHANG), 0);
@@ -299,16 +299,16 @@ static void what_was_acknowledged_survives_kill_9(void **state)
         check_state(&checkpoint);
     }
     assert_true(checkpoint);
-    assert_true(shared->repeated > 0); /* retries met changes that had been made */
+    assert_true(shared->repeated > 0); /* some retries found their change already made */
 }
 
 int main(int argc, char **argv)
 {
-    static enum stores each[] = {ON_HEAP, ON_DISK, IN_TURN};
+    static enum stores each[] = {ON_HEAP, ON_DISK, ALTERNATING};
     const struct CMUnitTest tests[] = {
-        {"on the heap", what_was_acknowledged_survives_kill_9, set_up, tear_down, &each[0]},
-        {"on disk", what_was_acknowledged_survives_kill_9, set_up, tear_down, &each[1]},
-        {"on either in turn", what_was_acknowledged_survives_kill_9, set_up, tear_down, &each[2]},
+        {"on the heap", acknowledged_changes_survive_kill_9, set_up, tear_down, &each[0]},
+        {"on disk", acknowledged_changes_survive_kill_9, set_up, tear_down, &each[1]},
+        {"alternating", acknowledged_changes_survive_kill_9, set_up, tear_down, &each[2]},
     };
 
     if (argc == 5) { /* start_child() */

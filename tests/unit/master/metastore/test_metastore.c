@@ -1,4 +1,4 @@
-/* What every metastore promises: one suite for all of them, and what only one promises beside. */
+/* The contract common to all metastores, plus tests specific to the heap metastore. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -24,7 +24,7 @@
 static struct metastore *store;
 static bool on_disk;
 static char folder[64];
-static uint64_t changes; /* of the store: every third one is followed by a commit */
+static uint64_t changes; /* every third change is followed by a commit */
 
 static void commit(void)
 {
@@ -168,7 +168,7 @@ static int free_store(void **state)
     return 0;
 }
 
-static void every_field_comes_back(void **state)
+static void every_field_round_trips(void **state)
 {
     static const uint8_t opt_attrs[] = {1, 2, 3, 0, 5};
     struct inode_view in = plain(id_file(77), ROOT, "name with blanks");
@@ -214,7 +214,7 @@ static void every_field_comes_back(void **state)
     assert_memory_equal(out.fingerprint, "xyz 12", 6);
 }
 
-static void extreme_values_come_back(void **state)
+static void extreme_values_round_trip(void **state)
 {
     static const int64_t times[] = {0, -1, -9000000000000000000, 9000000000123456789};
     static const uint64_t blocks[] = {1, 3, 65536, 1ull << 40, (1ull << 40) - 1};
@@ -355,7 +355,7 @@ static void attributes_may_grow_shrink_and_vanish(void **state)
             assert_int_equal(out.opt_attrs_bytes, sizes[i]);
             assert_memory_equal(out.opt_attrs, data, sizes[i]);
         }
-        /* The attributes of a view that came from the store may be put back. */
+        /* A view read from the metastore can be put back with its attributes. */
         out.mode = 0600 + (uint32_t)i;
         put_view(&out);
         out = get(in.id);
@@ -364,11 +364,11 @@ static void attributes_may_grow_shrink_and_vanish(void **state)
     }
     in.has_opt_attrs = true;
     in.opt_attrs_bytes = 5000;
-    put_view(&in); /* freed with the store, or a leak is reported */
+    put_view(&in); /* must be freed with the metastore, or a leak is reported */
     free(data);
 }
 
-static void listing_is_in_order_of_bytes(void **state)
+static void listing_is_in_byte_order(void **state)
 {
     static const char *const names[] = {"Z",  "a", "a.b",      "a/", "aa",
                                         "ab", "b", "\xc3\xa4", "1",  "10"};
@@ -397,8 +397,8 @@ static void listing_is_in_order_of_bytes(void **state)
     assert_int_equal(metastore_children(store, 0, "", views, 16), 0); /* not the root itself */
 }
 
-/* With and without times that need more room. */
-static void touch_sets_the_times_alone(void **state)
+/* Runs with and without times that need the longer encoding. */
+static void touch_sets_only_the_times(void **state)
 {
     (void)state;
     for (unsigned odd = 0; odd < 2; odd++) {
@@ -491,7 +491,7 @@ static uint64_t slot_id(uint64_t slot)
     return slot < 100 ? id_directory(slot + 1) : id_file(slot + 1);
 }
 
-static bool taken(const struct model_inode *model, uint64_t parent_slot, const char *name)
+static bool name_exists(const struct model_inode *model, uint64_t parent_slot, const char *name)
 {
     for (size_t i = 0; i < MODEL_SLOTS; i++) {
         if (model[i].exists && i != 0 && model[i].parent_slot == parent_slot &&
@@ -525,7 +525,7 @@ static void model_step(struct model_inode *model)
         }
         return;
     }
-    if (taken(model, parent, name)) {
+    if (name_exists(model, parent, name)) {
         return;
     }
     view = plain(slot_id(slot), slot_id(parent), name);
@@ -620,7 +620,7 @@ static void a_file_takes_less_than_eighty_bytes(void **state)
     assert_true((metastore_bytes(store) - before) / MANY < 80);
 }
 
-static void memory_comes_back_after_a_mass_delete(void **state)
+static void memory_is_released_after_a_mass_delete(void **state)
 {
     const unsigned count = EFFORT(MANY);
     uint64_t before = metastore_bytes(store);
@@ -649,7 +649,7 @@ static bool count_visit(void *context, const struct inode_view *inode)
     return true;
 }
 
-static void a_loaded_store_is_like_any_other(void **state)
+static void a_bulk_loaded_metastore_works_normally(void **state)
 {
     struct inode_view root = plain(ROOT, 0, "");
     unsigned count = 0;
@@ -691,21 +691,21 @@ int main(void)
         cmocka_unit_test_setup_teardown(name, new_cold_rocks, free_store)
 #define HEAP(name) cmocka_unit_test_setup_teardown(name, new_heap, free_store)
     const struct CMUnitTest tests[] = {
-        EACH(every_field_comes_back),
-        EACH(extreme_values_come_back),
+        EACH(every_field_round_trips),
+        EACH(extreme_values_round_trip),
         EACH(an_incomplete_file_has_blocks_and_no_length),
         EACH(an_id_names_only_its_own_kind),
         EACH(children_are_counted),
         EACH(a_directory_keeps_its_count_when_put_again),
         EACH(a_moved_inode_is_found_only_at_its_new_place),
         EACH(attributes_may_grow_shrink_and_vanish),
-        EACH(listing_is_in_order_of_bytes),
-        EACH(touch_sets_the_times_alone),
+        EACH(listing_is_in_byte_order),
+        EACH(touch_sets_only_the_times),
         EACH(a_scan_sees_all_in_order_and_can_stop),
         EACH(random_changes_match_a_model),
         HEAP(a_file_takes_less_than_eighty_bytes),
-        HEAP(memory_comes_back_after_a_mass_delete),
-        HEAP(a_loaded_store_is_like_any_other),
+        HEAP(memory_is_released_after_a_mass_delete),
+        HEAP(a_bulk_loaded_metastore_works_normally),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* What the metastore on disk promises beside test_metastore.c: commits that are whole or not there,
- * disks that refuse, copies and frozen views. */
+/* Guarantees of the on-disk metastore beyond test_metastore.c: atomic commits, disk errors, copies
+ * and frozen views. */
 #include <dirent.h>
 #include <fcntl.h>
 #include <sys/mount.h>
@@ -51,7 +51,7 @@ static struct namespace_counts counts_of(struct namespace *ns)
     return counts;
 }
 
-static void all_comes_back_after_opening_again(void **state)
+static void state_survives_reopening(void **state)
 {
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
     struct namespace *ns = open_namespace();
@@ -78,7 +78,7 @@ static void all_comes_back_after_opening_again(void **state)
     namespace_free(ns);
 }
 
-static void what_belongs_to_another_journal_is_dropped(void **state)
+static void state_of_another_journal_is_dropped(void **state)
 {
     struct namespace_position position;
     struct namespace *ns = open_namespace();
@@ -98,23 +98,24 @@ static void what_belongs_to_another_journal_is_dropped(void **state)
     namespace_free(ns);
 }
 
-/* ---------------------------------------------------------------- without reading the disk */
+/* ---------------------------------------------------------------- memory-only reads */
 
-/* How often something had to be brought from the disk until @look succeeded. */
-static unsigned fetches_until(struct metastore *store, bool (*look)(const struct metastore *store))
+/* Return the number of fetches from disk needed before @lookup succeeds. */
+static unsigned fetches_until(struct metastore *store,
+                              bool (*lookup)(const struct metastore *store))
 {
-    struct metastore_misses far = {0};
+    struct metastore_misses misses = {0};
     bool unread = false;
     unsigned count = 0;
 
     (void)metastore_watch(&unread);
-    metastore_use_memory_only(&far);
-    while (!look(store)) {
+    metastore_use_memory_only(&misses);
+    while (!lookup(store)) {
         assert_true(unread);
-        assert_true(far.any);
+        assert_true(misses.any);
         assert_in_range(++count, 1, 20);
-        unread = far.any = false;
-        metastore_fetch(store, &far);
+        unread = misses.any = false;
+        metastore_fetch(store, &misses);
     }
     assert_false(unread);
     metastore_use_memory_only(NULL);
@@ -143,37 +144,37 @@ static bool sees_a_page(const struct metastore *store)
     return metastore_children(store, INODE_ROOT_ID, "file-000500", views, 100) == 100;
 }
 
-static void who_stays_near_reads_after_fetching(void **state)
+static void memory_only_reads_succeed_after_fetching(void **state)
 {
-    static bool (*const looks[])(const struct metastore *) = {sees_a_child, sees_an_id,
-                                                              sees_a_page};
+    static bool (*const lookups[])(const struct metastore *) = {sees_a_child, sees_an_id,
+                                                                sees_a_page};
     struct namespace *ns = open_namespace();
     struct metastore *store;
     struct inode_view view;
-    struct metastore_misses far = {0};
+    struct metastore_misses misses = {0};
 
     (void)state;
     assert_int_equal(fixture_mount_root(ns), ALX_OK);
     make_files(ns, 0, 1000);
-    namespace_free(ns); /* writes the tables */
+    namespace_free(ns); /* flushes the SST files */
     options.hot.records_max = 0;
-    for (size_t i = 0; i < sizeof(looks) / sizeof(looks[0]); i++) {
+    for (size_t i = 0; i < sizeof(lookups) / sizeof(lookups[0]); i++) {
         assert_int_equal(metastore_rocks_new(&options, &store, NULL), ALX_OK);
-        assert_true(fetches_until(store, looks[i]) > 0);
-        assert_int_equal(fetches_until(store, looks[i]), 0);
+        assert_true(fetches_until(store, lookups[i]) > 0);
+        assert_int_equal(fetches_until(store, lookups[i]), 0);
         metastore_free(store);
     }
     assert_int_equal(metastore_rocks_new(&options, &store, NULL), ALX_OK);
-    assert_true(sees_a_child(store)); /* and who does not, reads as ever */
-    metastore_use_memory_only(&far);
+    assert_true(sees_a_child(store)); /* a normal read needs no fetch */
+    metastore_use_memory_only(&misses);
     assert_false(metastore_child(store, INODE_ROOT_ID, "nothing", 7, &view));
     metastore_use_memory_only(NULL);
     metastore_free(store);
 }
 
-/* ---------------------------------------------------------------- disks that refuse */
+/* ---------------------------------------------------------------- disk errors */
 
-/* Overwrites the middle of each table: RocksDB's checksums find it. */
+/* Overwrite parts of each SST file, so that RocksDB's checksums fail. */
 static void damage_tables(void)
 {
     char noise[64];
@@ -202,7 +203,7 @@ static void damage_tables(void)
     assert_true(damaged > 0);
 }
 
-static void what_cannot_be_read_is_told_and_changes_nothing(void **state)
+static void read_errors_are_reported_and_change_nothing(void **state)
 {
     struct namespace_position before;
     struct inode_view view;
@@ -217,10 +218,10 @@ static void what_cannot_be_read_is_told_and_changes_nothing(void **state)
     assert_int_equal(fixture_mount_root(ns), ALX_OK);
     make_files(ns, 0, 300);
     before = namespace_position(ns);
-    namespace_free(ns); /* writes the tables */
+    namespace_free(ns); /* flushes the SST files */
     damage_tables();
     if (metastore_rocks_new(&options, &store, &error) != ALX_OK) {
-        assert_int_equal(error.code, ALX_DATA_LOSS); /* seen at once: as good */
+        assert_int_equal(error.code, ALX_DATA_LOSS); /* detecting it on open is fine too */
         return;
     }
     (void)metastore_watch(&unread);
@@ -234,8 +235,8 @@ static void what_cannot_be_read_is_told_and_changes_nothing(void **state)
     assert_true(before.index > 0);
 }
 
-/* A change that the metastore's disk refuses to read for is taken back with its group. */
-static void a_group_that_met_an_unreadable_inode_is_rolled_back(void **state)
+/* A read error during a change rolls back the change's whole group. */
+static void a_group_with_a_read_error_is_rolled_back(void **state)
 {
     struct namespace *ns = open_namespace();
     struct namespace_position position;
@@ -261,7 +262,7 @@ static void a_group_that_met_an_unreadable_inode_is_rolled_back(void **state)
         command.set_keys = &keys;
         assert_int_equal(namespace_apply(ns, &command, &result, NULL), ALX_OK);
         assert_string_equal(namespace_key(ns, "x", "x"), "x");
-        metastore_flag_read_error(); /* as the store does */
+        metastore_flag_read_error(); /* as the metastore would */
     }
     position.index++;
     assert_int_equal(namespace_commit(ns, position, &error), ALX_UNAVAILABLE);
@@ -269,11 +270,11 @@ static void a_group_that_met_an_unreadable_inode_is_rolled_back(void **state)
     assert_null(namespace_key(ns, "x", "x"));
     assert_int_equal(namespace_position(ns).index, position.index - 1);
     assert_int_equal(namespace_hash(ns), hash);
-    make_files(ns, 20, 1); /* and it goes on */
+    make_files(ns, 20, 1); /* later changes succeed */
     namespace_free(ns);
 }
 
-static void a_full_disk_refuses_changes_until_there_is_room(void **state)
+static void a_full_disk_refuses_changes_until_space_is_freed(void **state)
 {
     struct metastore *store = NULL;
     enum alx_code code = ALX_OK;
@@ -301,7 +302,7 @@ static void a_full_disk_refuses_changes_until_there_is_room(void **state)
     while (code == ALX_OK && container < 2000000) {
         for (unsigned i = 0; i < 64; i++) {
             inode.id = id_file(++container);
-            inode.name_bytes = (uint8_t)snprintf(name, sizeof(name), "%u", /* each another */
+            inode.name_bytes = (uint8_t)snprintf(name, sizeof(name), "%u", /* unique */
                                                  (uint32_t)container * 2654435761u);
             inode.creation_ms = (int64_t)(hash_u64(container) >> 20); /* does not compress */
             inode.modification_ns = (int64_t)(hash_u64(~container) >> 1);
@@ -314,7 +315,7 @@ static void a_full_disk_refuses_changes_until_there_is_room(void **state)
     assert_int_equal(error.posix, ENOSPC);
     assert_int_equal(mount("tmpfs", folder, "tmpfs", MS_REMOUNT, "size=256m"), 0);
     assert_int_equal(metastore_rocks_reopen(store, &error), ALX_OK);
-    /* Whatever the disk has is one state: a directory counts as many children as there are. */
+    /* The state on disk is consistent: the directory's child count matches its children. */
     {
         struct inode_view root, children[64];
         char after[16] = "";
@@ -339,7 +340,7 @@ static void a_full_disk_refuses_changes_until_there_is_room(void **state)
 
 /* ---------------------------------------------------------------- copies */
 
-static void a_frozen_view_stays_while_the_rest_goes_on(void **state)
+static void a_frozen_view_ignores_later_changes(void **state)
 {
     struct namespace *ns = open_namespace();
     struct namespace *frozen = NULL;
@@ -375,7 +376,7 @@ static void a_copied_folder_is_a_whole_state(void **state)
     other = fixture_new(NULL);
     assert_int_equal(namespace_adopt_folder(other, copy, NULL), ALX_OK);
     assert_int_equal(namespace_hash(other), hash);
-    make_files(other, 900, 10); /* and leaves the copy as it is */
+    make_files(other, 900, 10); /* must not modify the copy */
     assert_int_equal(namespace_adopt_folder(ns, copy, NULL), ALX_OK);
     assert_int_equal(namespace_hash(ns), hash);
     namespace_free(other);
@@ -384,7 +385,7 @@ static void a_copied_folder_is_a_whole_state(void **state)
 
 /* ---------------------------------------------------------------- hot records */
 
-/* Of the keys 0..@end. */
+/* Count the cached keys below @end. */
 static uint64_t count_hot(struct hot *hot, uint64_t end)
 {
     uint64_t count = 0;
@@ -397,7 +398,7 @@ static uint64_t count_hot(struct hot *hot, uint64_t end)
     return count;
 }
 
-static void hot_records_stay_below_their_number_and_the_used_ones_stay(void **state)
+static void hot_cache_is_bounded_and_keeps_used_records(void **state)
 {
     struct hot_options few = {.records_max = 10000, .high = 0.85, .low = 0.8, .evict_batch = 1000};
     struct hot *hot = hot_new(&few);
@@ -428,15 +429,15 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fixture_off_disk)
     const struct CMUnitTest tests[] = {
-        TEST(all_comes_back_after_opening_again),
-        TEST(what_belongs_to_another_journal_is_dropped),
-        TEST(who_stays_near_reads_after_fetching),
-        TEST(what_cannot_be_read_is_told_and_changes_nothing),
-        TEST(a_group_that_met_an_unreadable_inode_is_rolled_back),
-        TEST(a_full_disk_refuses_changes_until_there_is_room),
-        TEST(a_frozen_view_stays_while_the_rest_goes_on),
+        TEST(state_survives_reopening),
+        TEST(state_of_another_journal_is_dropped),
+        TEST(memory_only_reads_succeed_after_fetching),
+        TEST(read_errors_are_reported_and_change_nothing),
+        TEST(a_group_with_a_read_error_is_rolled_back),
+        TEST(a_full_disk_refuses_changes_until_space_is_freed),
+        TEST(a_frozen_view_ignores_later_changes),
         TEST(a_copied_folder_is_a_whole_state),
-        TEST(hot_records_stay_below_their_number_and_the_used_ones_stay),
+        TEST(hot_cache_is_bounded_and_keeps_used_records),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* What each command does to the tree, and what it refuses. */
+/* The effect of each command on the tree, and its error cases. */
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -78,7 +78,7 @@ static uint64_t finished_file(uint64_t parent, const char *name, int64_t length,
 
 /* ---------------------------------------------------------------- create */
 
-static void a_chain_makes_what_is_missing(void **state)
+static void a_create_chain_adds_missing_ancestors(void **state)
 {
     Alluxd__Journal__CreateInodes create;
     Alluxd__Journal__NewInode wire[3];
@@ -107,7 +107,7 @@ static void a_chain_makes_what_is_missing(void **state)
     check_copy();
 }
 
-static void an_existing_name_is_refused_in_alluxios_words(void **state)
+static void an_existing_name_is_refused_with_alluxios_message(void **state)
 {
     uint64_t dir = make_directory(ns, INODE_ROOT_ID, "d");
 
@@ -159,8 +159,8 @@ static uint64_t origin_of(uint64_t id)
     return origin_id;
 }
 
-/* All of it happens in one millisecond. */
-static void a_file_is_known_again_when_its_content_is_replaced(void **state)
+/* All changes happen within the same millisecond. */
+static void a_new_version_keeps_the_origin_id(void **state)
 {
     uint64_t first = finished_file(INODE_ROOT_ID, "f", 1, -1);
     uint64_t other = finished_file(INODE_ROOT_ID, "g", 1, -1);
@@ -188,7 +188,8 @@ static void a_file_is_known_again_when_its_content_is_replaced(void **state)
     assert_int_equal(origin_of(fixture_result.id), fixture_result.id);
 }
 
-/* @id becomes the new content of /f. @unfinished_id: that is being written, and has this one; 0: it is complete. */
+/* Make @id the new version of /f. @unfinished_id is the id of /f if it is still being written, or 0
+ * if it is complete. */
 static void replace_content(uint64_t id, uint64_t unfinished_id, bool grows)
 {
     Alluxd__Journal__Command command = ALLUXD__JOURNAL__COMMAND__INIT;
@@ -210,7 +211,7 @@ static void replace_content(uint64_t id, uint64_t unfinished_id, bool grows)
     assert_int_equal(fixture_apply(ns, &command), ALX_OK);
 }
 
-/* The same. Returns what it says it was before others appended to it. */
+/* Make @id the new version of /f. Returns the id that the file had before it was appended to. */
 static uint64_t grown_of(uint64_t id, bool grows)
 {
     struct arena *arena = arena_new(1u << 20);
@@ -226,7 +227,7 @@ static uint64_t grown_of(uint64_t id, bool grows)
     return grown_id;
 }
 
-static void a_file_is_known_to_have_grown(void **state)
+static void an_append_records_the_grown_id(void **state)
 {
     uint64_t first = finished_file(INODE_ROOT_ID, "f", 1, -1);
     uint64_t other = finished_file(INODE_ROOT_ID, "c", 1, -1);
@@ -248,8 +249,8 @@ static uint64_t displaced_of(const char *path)
     return displaced_id;
 }
 
-/* Its writer can join what he has with what was only appended meanwhile. */
-static void a_file_is_known_to_have_displaced_an_unfinished_one(void **state)
+/* This lets the displaced file's writer merge its data with what others only appended meanwhile. */
+static void replacing_an_incomplete_file_records_the_displaced_id(void **state)
 {
     uint64_t unfinished = make_file(ns, INODE_ROOT_ID, "f");
 
@@ -275,7 +276,7 @@ static void creating_below_a_file_or_nowhere_is_refused(void **state)
     assert_int_equal(try_create(ns, dir, "x", false), ALX_ABORTED);
 }
 
-static void what_no_leader_writes_is_an_error_and_changes_nothing(void **state)
+static void invalid_commands_fail_and_change_nothing(void **state)
 {
     static const char *const names[] = {"", ".", "..", "a/b"};
     uint64_t before = namespace_hash(ns);
@@ -329,7 +330,7 @@ static void creating_and_deleting_moves_the_parents_mtime(void **state)
 
 /* ---------------------------------------------------------------- load */
 
-static void a_load_leaves_what_exists_and_marks_the_directory(void **state)
+static void a_load_keeps_existing_inodes_and_marks_the_directory(void **state)
 {
     Alluxd__Journal__CreateInodes create;
     Alluxd__Journal__NewInode wire[4];
@@ -406,7 +407,7 @@ static void a_file_is_as_long_as_its_committed_blocks(void **state)
         assert_int_equal(fixture_result.id, id_block(id_container(id), i));
     }
     assert_int_equal(try_complete(ns, id, -1, -1), ALX_INVALID_ARGUMENT);
-    for (uint32_t i = 20; i-- > 0;) { /* the last first, as the client does */
+    for (uint32_t i = 20; i-- > 0;) { /* last block first, as the client does */
         assert_int_equal(
             try_commit_block(ns, id_block(id_container(id), i), i == 19 ? 7 : FIXTURE_BLOCK_BYTES),
             ALX_OK);
@@ -471,7 +472,7 @@ static void an_empty_file_completes_with_no_block(void **state)
     assert_int_equal(view_of(ns, id).block_count, 0);
 }
 
-static void a_given_length_makes_the_blocks(void **state)
+static void an_explicit_length_sets_the_block_count(void **state)
 {
     uint64_t id = make_file(ns, INODE_ROOT_ID, "f");
 
@@ -494,7 +495,7 @@ static void blocks_are_unknown_when_no_file_has_or_awaits_them(void **state)
     struct namespace *empty = fixture_new(NULL);
 
     (void)state;
-    namespace_find_unknown(empty, ids, 4, unknown); /* its files may still come */
+    namespace_find_unknown(empty, ids, 4, unknown); /* its files may not be loaded yet */
     assert_memory_equal(unknown, none, sizeof(none));
     namespace_find_unknown(ns, ids, 4, unknown);
     assert_memory_equal(unknown, expected, sizeof(expected));
@@ -503,7 +504,7 @@ static void blocks_are_unknown_when_no_file_has_or_awaits_them(void **state)
 
 /* ---------------------------------------------------------------- delete */
 
-static void deleting_needs_recursive_for_a_full_directory(void **state)
+static void deleting_a_non_empty_directory_needs_recursive(void **state)
 {
     uint64_t dir = make_directory(ns, INODE_ROOT_ID, "d");
     uint64_t file = finished_file(dir, "f", 10, -1);
@@ -524,7 +525,7 @@ static void deleting_needs_recursive_for_a_full_directory(void **state)
     check_copy();
 }
 
-static void what_moved_meanwhile_is_not_deleted(void **state)
+static void deleting_a_moved_inode_is_aborted(void **state)
 {
     uint64_t file = make_file(ns, INODE_ROOT_ID, "f");
     Alluxd__Journal__Command command = ALLUXD__JOURNAL__COMMAND__INIT;
@@ -542,7 +543,7 @@ static void what_moved_meanwhile_is_not_deleted(void **state)
     assert_int_not_equal(id_of_path(ns, "/g"), 0);
 }
 
-static void a_huge_tree_is_gone_at_once_and_given_back_in_steps(void **state)
+static void a_huge_tree_is_unlinked_at_once_and_reaped_in_steps(void **state)
 {
     uint64_t dir = make_directory(ns, INODE_ROOT_ID, "huge");
     uint64_t deep = dir;
@@ -571,7 +572,7 @@ static void a_huge_tree_is_gone_at_once_and_given_back_in_steps(void **state)
     assert_int_equal(namespace_children(ns, deep, "", &view, 1), 0);
     assert_true(namespace_reap_wanted(ns));
     namespace_rdunlock(ns);
-    /* Its ids are nobody's: nothing can be made or moved there. */
+    /* The ids of the deleted tree are invalid: nothing can be created in it or moved into it. */
     assert_int_equal(try_create(ns, deep, "x", false), ALX_ABORTED);
     assert_int_equal(try_add_block(ns, last), ALX_NOT_FOUND);
     assert_int_equal(try_rename(ns, make_file(ns, INODE_ROOT_ID, "f"), deep, "x", false),
@@ -591,7 +592,7 @@ static void a_huge_tree_is_gone_at_once_and_given_back_in_steps(void **state)
     check_copy();
 }
 
-static void unload_spares_what_only_we_hold(void **state)
+static void unload_spares_unpersisted_files(void **state)
 {
     uint64_t dir = make_directory(ns, INODE_ROOT_ID, "d");
     uint64_t sub = make_directory(ns, dir, "sub");
@@ -727,7 +728,7 @@ static void reading_only_moves_the_access_time_forward(void **state)
     set.access_ms = FIXTURE_WALL_MS + 1;
     assert_int_equal(try_set(ns, id, &set), ALX_OK);
     assert_int_equal(view_of(ns, id).access_ns, wall_ns + 1000000);
-    set.was_read = 0; /* by a user: any time */
+    set.was_read = 0; /* a user may set any time */
     set.access_ms = -7;
     set.has_access_rest_ns = 1;
     set.access_rest_ns = 1;
@@ -749,7 +750,7 @@ static void set_at(uint64_t id, Alluxd__Journal__SetAttributes *set, int64_t wal
     assert_int_equal(fixture_apply(ns, &command), ALX_OK);
 }
 
-static void the_change_time_tells_of_what_users_set(void **state)
+static void only_user_changes_update_the_change_time(void **state)
 {
     uint64_t id = finished_file(INODE_ROOT_ID, "f", 5, -1);
     Alluxd__Journal__SetAttributes mode = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
@@ -791,7 +792,7 @@ static size_t xattrs_of(uint64_t id, char *out, size_t out_bytes)
     return count;
 }
 
-static void xattrs_union_preserve_truncate_and_go(void **state)
+static void xattrs_union_preserve_truncate_and_remove(void **state)
 {
     uint64_t id = finished_file(INODE_ROOT_ID, "f", 5, -1);
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
@@ -965,7 +966,7 @@ static void a_mount_option_of_any_length_is_loaded_again(void **state)
     check_copy();
 }
 
-static void mount_points_stay_where_they_are(void **state)
+static void mount_points_cannot_be_deleted_or_renamed(void **state)
 {
     uint64_t dir = make_directory(ns, INODE_ROOT_ID, "d");
     uint64_t point;
@@ -1032,7 +1033,7 @@ static void updating_a_mount_replaces_its_options(void **state)
 
 /* ---------------------------------------------------------------- sync, keys, operations */
 
-static void a_sync_replaces_what_changed_and_passes_over_what_moved(void **state)
+static void a_sync_replaces_changed_files_and_skips_unpersisted_ones(void **state)
 {
     uint64_t a = finished_file(INODE_ROOT_ID, "a", 5, ALLUXD__JOURNAL__PERSISTENCE__PERSISTED);
     uint64_t b = finished_file(INODE_ROOT_ID, "b", 5, -1); /* not persisted: stays */
@@ -1163,7 +1164,7 @@ static enum alx_code named_create(const char *name, uint64_t operation)
     return fixture_apply(ns, &command);
 }
 
-static void a_change_is_made_once_however_often_it_is_sent(void **state)
+static void retried_operations_are_idempotent(void **state)
 {
     struct namespace *copy;
     uint64_t id;
@@ -1178,12 +1179,12 @@ static void a_change_is_made_once_however_often_it_is_sent(void **state)
     assert_true(fixture_result.repeated);
     assert_int_equal(fixture_result.id, id);
     assert_int_equal(namespace_hash(ns), hash);
-    /* What failed may be tried again. */
+    /* A failed operation can be retried. */
     assert_int_equal(named_create("f", 6), ALX_ALREADY_EXISTS);
     assert_int_equal(try_delete(ns, id, false), ALX_OK);
     assert_int_equal(named_create("f", 6), ALX_OK);
     assert_false(fixture_result.repeated);
-    /* Across a checkpoint too. */
+    /* Operation ids survive a checkpoint. */
     copy = fixture_copy(ns, NULL);
     assert_true(namespace_operation_done(copy, hash_u64(6), 6, &id));
     assert_int_equal(id, fixture_result.id);
@@ -1195,7 +1196,7 @@ static void the_last_hundred_thousand_operations_are_known(void **state)
 {
     (void)state;
     if (FEWER > (fixture_folder[0] == '\0' ? 4 : 1)) {
-        skip(); /* it needs all of them: on disk that takes minutes under any sanitizer */
+        skip(); /* it cannot be scaled down, and takes minutes on disk under a sanitizer */
     }
     for (uint64_t i = 1; i <= 100002; i++) {
         assert_int_equal(named_create("f", i), i == 1 ? ALX_OK : ALX_ALREADY_EXISTS);
@@ -1204,7 +1205,7 @@ static void the_last_hundred_thousand_operations_are_known(void **state)
             assert_int_equal(named_create("f", 100003), ALX_OK);
         }
     }
-    /* Only those that were made count: 1 and 100003 are still known. */
+    /* Only successful operations count, so 1 and 100003 are still known. */
     assert_true(namespace_operation_done(ns, hash_u64(1), 1, NULL));
     for (uint64_t i = 0; i < 100000; i++) {
         uint64_t id = id_of_path(ns, "/f");
@@ -1228,7 +1229,7 @@ static bool count_visit(void *context, const struct inode_view *directory)
     return (*left)-- > 0;
 }
 
-static void looking_up_says_where_it_stopped(void **state)
+static void lookup_reports_where_it_stopped(void **state)
 {
     uint64_t a = make_directory(ns, INODE_ROOT_ID, "a");
     uint64_t f = make_file(ns, a, "f");
@@ -1248,7 +1249,7 @@ static void looking_up_says_where_it_stopped(void **state)
     namespace_lookup(ns, "/a/g/h", NULL, NULL, &lookup);
     assert_true(!lookup.found && !lookup.through_file && lookup.inode.id == a);
     assert_string_equal(lookup.missing, "g/h");
-    namespace_lookup(ns, "/a/f", count_visit, &left, &lookup); /* root yes, a no */
+    namespace_lookup(ns, "/a/f", count_visit, &left, &lookup); /* accepts the root, rejects /a */
     assert_false(lookup.found);
     assert_null(lookup.missing);
     namespace_rdunlock(ns);
@@ -1274,7 +1275,7 @@ static void paths_lead_back_to_the_root(void **state)
     assert_true(namespace_path(ns, at, path));
     assert_int_equal(strlen(path), 4095);
     assert_int_equal(id_of_path(ns, path), at);
-    at = make_directory(ns, at, "y"); /* longer than any path: unreachable, but no harm */
+    at = make_directory(ns, at, "y"); /* exceeds the path limit: unreachable but harmless */
     assert_false(namespace_path(ns, at, path));
     assert_false(namespace_path(ns, at + 16777216, path));
     assert_true(namespace_is_below(ns, at, INODE_ROOT_ID));
@@ -1326,7 +1327,7 @@ static void ids_are_never_given_out_twice(void **state)
 
 static _Atomic bool writer_ended;
 
-static void *read_all_the_time(void *unused)
+static void *run_reader(void *unused)
 {
     uint64_t seen = 0;
 
@@ -1364,7 +1365,7 @@ static void readers_see_whole_changes_while_a_writer_works(void **state)
     (void)state;
     writer_ended = false;
     for (unsigned i = 0; i < 3; i++) {
-        assert_int_equal(pthread_create(&readers[i], NULL, read_all_the_time, NULL), 0);
+        assert_int_equal(pthread_create(&readers[i], NULL, run_reader, NULL), 0);
     }
     for (unsigned i = 0; i < EFFORT(20000); i++) {
         char name[32];
@@ -1408,7 +1409,7 @@ static enum alx_code try_link(uint64_t parent, const char *name, const char *tex
     return fixture_apply(ns, &command);
 }
 
-static void a_link_keeps_its_text(void **state)
+static void a_link_keeps_its_target(void **state)
 {
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
     char longest[LIMIT_PATH_BYTES + 2];
@@ -1419,14 +1420,14 @@ static void a_link_keeps_its_text(void **state)
     (void)state;
     assert_int_equal(try_link(INODE_ROOT_ID, "l", "../some where"), ALX_OK);
     id = fixture_result.id;
-    set.has_ttl_ms = set.has_pinned = 1; /* packs its attributes anew */
+    set.has_ttl_ms = set.has_pinned = 1; /* repacks the optional attributes */
     set.ttl_ms = 1000;
     set.pinned = 1;
     assert_int_equal(try_set(ns, id, &set), ALX_OK);
     view = view_of(ns, id);
     assert_true(view.link && view.completed && !view.directory && view.block_count == 0);
     assert_string_equal(namespace_opt_attrs(&view, arena)->link, "../some where");
-    /* Nobody has to look after its data. */
+    /* A link has no data to manage. */
     assert_int_equal(namespace_set_count(ns, NAMESPACE_CACHED), 0);
     assert_int_equal(namespace_set_count(ns, NAMESPACE_PINNED), 0);
     check_copy();
@@ -1451,8 +1452,8 @@ static struct namespace_route follow(const char *path, bool last)
     return route;
 }
 
-/* /a/f, /b/c, and links to them in /b: the fixture's root mount is /tmp/ufs. */
-static void links_lead_where_the_kernel_would_go(void **state)
+/* Create /a/f, /b/c, and links to them in /b. The fixture's root mount is /tmp/ufs. */
+static void links_resolve_as_in_the_kernel(void **state)
 {
     static const struct {
         const char *name, *text, *path, *to;
@@ -1462,7 +1463,7 @@ static void links_lead_where_the_kernel_would_go(void **state)
         {"file", "../a/f", "/b/file", "/a/f", true},
         {"here", ".", "/b/here/here/c", "/b/c", true},
         {"chain", "up/f", "/b/chain", "/a/f", true},
-        /* ".." behind a link goes up from where it leads. */
+        /* ".." after a link is relative to the link's target. */
         {"turn", "up/../b/c", "/b/turn", "/b/c", true},
         {"store", "/tmp/ufs/a/f", "/b/store", "/a/f", true},
         {"slash", "../a//", "/b/slash/f", "/a/f", true},
@@ -1490,7 +1491,7 @@ static void links_lead_where_the_kernel_would_go(void **state)
     assert_string_equal(follow("/", true).path, "/");
 }
 
-static void links_that_lead_nowhere_say_why(void **state)
+static void unresolvable_links_report_the_reason(void **state)
 {
     char text[64];
 
@@ -1508,7 +1509,7 @@ static void links_that_lead_nowhere_say_why(void **state)
     assert_int_equal(fixture_error.code, ALX_NOT_FOUND);
     assert_false(follow("/loop/x", true).found);
     assert_int_equal(fixture_error.posix, ELOOP);
-    for (unsigned i = 0; i < 41; i++) { /* each leads to the one before it */
+    for (unsigned i = 0; i < 41; i++) { /* each link points to the previous one */
         char name[16];
 
         (void)snprintf(name, sizeof(name), "l%u", i);
@@ -1524,47 +1525,47 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(a_chain_makes_what_is_missing),
-        TEST(a_link_keeps_its_text),
-        TEST(links_lead_where_the_kernel_would_go),
-        TEST(links_that_lead_nowhere_say_why),
-        TEST(an_existing_name_is_refused_in_alluxios_words),
+        TEST(a_create_chain_adds_missing_ancestors),
+        TEST(a_link_keeps_its_target),
+        TEST(links_resolve_as_in_the_kernel),
+        TEST(unresolvable_links_report_the_reason),
+        TEST(an_existing_name_is_refused_with_alluxios_message),
         TEST(overwrite_replaces_a_file_but_no_directory),
-        TEST(a_file_is_known_again_when_its_content_is_replaced),
-        TEST(a_file_is_known_to_have_grown),
-        TEST(a_file_is_known_to_have_displaced_an_unfinished_one),
+        TEST(a_new_version_keeps_the_origin_id),
+        TEST(an_append_records_the_grown_id),
+        TEST(replacing_an_incomplete_file_records_the_displaced_id),
         TEST(creating_below_a_file_or_nowhere_is_refused),
-        TEST(what_no_leader_writes_is_an_error_and_changes_nothing),
+        TEST(invalid_commands_fail_and_change_nothing),
         TEST(creating_and_deleting_moves_the_parents_mtime),
-        TEST(a_load_leaves_what_exists_and_marks_the_directory),
+        TEST(a_load_keeps_existing_inodes_and_marks_the_directory),
         TEST(a_load_into_a_moved_directory_is_aborted),
         TEST(a_file_is_as_long_as_its_committed_blocks),
         TEST(blocks_that_do_not_fit_are_refused),
         TEST(an_empty_file_completes_with_no_block),
-        TEST(a_given_length_makes_the_blocks),
+        TEST(an_explicit_length_sets_the_block_count),
         TEST(blocks_are_unknown_when_no_file_has_or_awaits_them),
-        TEST(deleting_needs_recursive_for_a_full_directory),
-        TEST(what_moved_meanwhile_is_not_deleted),
-        TEST(a_huge_tree_is_gone_at_once_and_given_back_in_steps),
-        TEST(unload_spares_what_only_we_hold),
+        TEST(deleting_a_non_empty_directory_needs_recursive),
+        TEST(deleting_a_moved_inode_is_aborted),
+        TEST(a_huge_tree_is_unlinked_at_once_and_reaped_in_steps),
+        TEST(unload_spares_unpersisted_files),
         TEST(rename_moves_and_replaces_as_rename_2),
         TEST(a_directory_cannot_move_below_itself),
         TEST(attributes_change_one_by_one),
         TEST(reading_only_moves_the_access_time_forward),
-        TEST(the_change_time_tells_of_what_users_set),
-        TEST(xattrs_union_preserve_truncate_and_go),
+        TEST(only_user_changes_update_the_change_time),
+        TEST(xattrs_union_preserve_truncate_and_remove),
         TEST(a_persist_that_comes_too_late_is_aborted),
         TEST(mounts_nest_and_cover_by_the_longest_prefix),
         TEST(a_mount_option_of_any_length_is_loaded_again),
-        TEST(mount_points_stay_where_they_are),
+        TEST(mount_points_cannot_be_deleted_or_renamed),
         TEST(a_mount_with_others_below_is_not_unmounted),
         TEST(updating_a_mount_replaces_its_options),
-        TEST(a_sync_replaces_what_changed_and_passes_over_what_moved),
+        TEST(a_sync_replaces_changed_files_and_skips_unpersisted_ones),
         TEST(keys_are_set_read_removed_and_cleared),
         TEST(keys_can_be_removed_when_there_are_too_many),
-        TEST(a_change_is_made_once_however_often_it_is_sent),
+        TEST(retried_operations_are_idempotent),
         TEST(the_last_hundred_thousand_operations_are_known),
-        TEST(looking_up_says_where_it_stopped),
+        TEST(lookup_reports_where_it_stopped),
         TEST(paths_lead_back_to_the_root),
         TEST(sets_are_paged_by_id),
         TEST(ids_are_never_given_out_twice),

@@ -1,5 +1,5 @@
-/* The same commands make the same state: on another master, after a checkpoint, in any mixture. And
- * no bytes make loading crash. */
+/* Replay is deterministic: the same commands give the same state on another master, after a
+ * checkpoint, and across metastores. No damaged checkpoint may crash the loader. */
 #include <stdio.h>
 
 #include "effort.h"
@@ -58,7 +58,7 @@ static void record(struct namespace *ns, Alluxd__Journal__Command *command)
     applied_ok += apply_packed(ns, entry) == ALX_OK;
 }
 
-/* Any inode below the root, or its id if there is none; mostly one that exists. */
+/* Return a random inode below the root, or the root if it has no children. */
 static struct inode_view any_inode(struct namespace *ns, bool directory)
 {
     struct inode_view at;
@@ -290,7 +290,8 @@ static void random_step(struct namespace *ns)
     }
 }
 
-/* Every inode is found by its path, and every directory has the children it says. */
+/* Check that every inode is found by its path and every directory's child count is right. Returns
+ * the number of inodes. */
 static uint64_t check_tree(struct namespace *ns, uint64_t id)
 {
     struct inode_view children[8];
@@ -324,14 +325,14 @@ static uint64_t check_tree(struct namespace *ns, uint64_t id)
     return total;
 }
 
-static void forget_log(void)
+static void free_log(void)
 {
     while (entry_count > 0) {
         free(entries[--entry_count].data);
     }
 }
 
-static void replay_and_checkpoint_with_replay_come_to_the_same(void **state)
+static void full_replay_equals_checkpoint_plus_replay(void **state)
 {
     struct namespace *first = fixture_namespace(NULL);
     struct namespace *second = fixture_namespace_on_heap();
@@ -350,7 +351,7 @@ static void replay_and_checkpoint_with_replay_come_to_the_same(void **state)
             namespace_free(fixture_copy(first, NULL));
         }
     }
-    assert_true(applied_ok > STEPS / 3); /* the test tests something */
+    assert_true(applied_ok > STEPS / 3); /* enough commands succeeded to be meaningful */
     for (size_t i = 0; i < entry_count; i++) {
         (void)apply_packed(second, &entries[i]);
         if (i > STEPS / 2) {
@@ -367,10 +368,10 @@ static void replay_and_checkpoint_with_replay_come_to_the_same(void **state)
     namespace_free(first);
     namespace_free(second);
     namespace_free(third);
-    forget_log();
+    free_log();
 }
 
-static void another_order_makes_another_hash(void **state)
+static void different_states_have_different_hashes(void **state)
 {
     struct namespace *a = fixture_namespace(NULL);
     struct namespace *b = fixture_namespace(NULL);
@@ -385,9 +386,9 @@ static void another_order_makes_another_hash(void **state)
     namespace_free(b);
 }
 
-/* Whatever a damaged stream says, loading ends, with an error or (a changed name, a changed time)
- * without one. Checksums are the file's matter. */
-static void no_damage_makes_loading_crash(void **state)
+/* Loading a damaged stream must terminate, either with an error or without one (a changed name or
+ * time). Checksums belong to the checkpoint file and are not tested here. */
+static void loading_damaged_data_never_crashes(void **state)
 {
     struct namespace *ns = fixture_namespace(NULL);
     struct buf saved = {0};
@@ -396,7 +397,7 @@ static void no_damage_makes_loading_crash(void **state)
 
     (void)state;
     seed = 99;
-    forget_log();
+    free_log();
     for (size_t i = 0; i < 80; i++) {
         random_step(ns);
     }
@@ -408,7 +409,7 @@ static void no_damage_makes_loading_crash(void **state)
 
         for (unsigned i = 0; i < 4; i++) {
             struct namespace *loaded;
-            /* The last way: cut off here. */
+            /* The last variant truncates the stream here. */
             struct fixture_source source = {.data = copy, .left = i < 3 ? saved.length_bytes : at};
 
             memcpy(copy, saved.data, saved.length_bytes);
@@ -429,17 +430,17 @@ static void no_damage_makes_loading_crash(void **state)
     free(copy);
     buf_deinit(&saved);
     namespace_free(ns);
-    forget_log();
+    free_log();
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(replay_and_checkpoint_with_replay_come_to_the_same),
-        cmocka_unit_test(another_order_makes_another_hash),
+        cmocka_unit_test(full_replay_equals_checkpoint_plus_replay),
+        cmocka_unit_test(different_states_have_different_hashes),
     };
     const struct CMUnitTest damage[] = {
-        cmocka_unit_test(no_damage_makes_loading_crash),
+        cmocka_unit_test(loading_damaged_data_never_crashes),
     };
 
     return cmocka_run_group_tests_name("HEAP", tests, NULL, NULL) +

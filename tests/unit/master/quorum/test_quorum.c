@@ -1,4 +1,4 @@
-/* One master's quorum, asked and answered by hand: what the simulation (tests/sim) meets too rarely. */
+/* One master's quorum, driven by hand through cases that the simulation (tests/sim) rarely hits. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@ struct master {
     struct quorum quorum;
     struct journal_log log;
     uint64_t now_ms;
-    /* With entries, to master 3: how many, and the last one. */
+    /* Non-empty append requests to master 3: their count, and the last one. */
     size_t requests;
     struct append_sent sent;
 };
@@ -87,7 +87,7 @@ static struct log_entry entry_of(uint64_t term, const struct quorum_members *mem
     return entry;
 }
 
-/* Master 1 of @count, with the first entry alone. */
+/* Set up master 1 of @count, with only the first log entry. */
 static void master_init(struct master *master, size_t count)
 {
     struct quorum_options options = {.self_id = 1,
@@ -110,7 +110,8 @@ static void master_init(struct master *master, size_t count)
     quorum_start(&master->quorum, &options, &master->log, &state, master->now_ms);
 }
 
-static struct append_reply take(struct master *master, uint64_t from, struct append_request request)
+static struct append_reply receive_append(struct master *master, uint64_t from,
+                                          struct append_request request)
 {
     struct append_reply reply;
 
@@ -121,8 +122,8 @@ static struct append_reply take(struct master *master, uint64_t from, struct app
 
 /* ---------------------------------------------------------------- tests */
 
-/* Else the others could not replace a leader that is gone. */
-static void who_fetches_a_checkpoint_votes(void **state)
+/* Otherwise the others could not replace a dead leader. */
+static void a_member_votes_while_fetching_a_checkpoint(void **state)
 {
     struct vote_request request = {.term = 2, .last_index = 9, .last_term = 1};
     struct vote_reply reply;
@@ -130,7 +131,7 @@ static void who_fetches_a_checkpoint_votes(void **state)
 
     (void)state;
     master_init(&master, 3);
-    (void)take(&master, 2, (struct append_request){.term = 1});
+    (void)receive_append(&master, 2, (struct append_request){.term = 1});
     quorum_install(&master.quorum, true);
     master.now_ms += ELECTION_MS;
     quorum_on_vote(&master.quorum, 3, &request, &reply, master.now_ms);
@@ -138,7 +139,7 @@ static void who_fetches_a_checkpoint_votes(void **state)
     journal_log_deinit(&master.log);
 }
 
-/* The second change comes with the news that the first one is committed, and is taken back. */
+/* The second membership change arrives with the commit of the first, and is then truncated. */
 static void members_fall_back_to_the_newest_committed_ones(void **state)
 {
     const struct quorum_members two = members_of(2), one = members_of(1);
@@ -148,29 +149,29 @@ static void members_fall_back_to_the_newest_committed_ones(void **state)
 
     (void)state;
     master_init(&master, 3);
-    (void)take(&master, 2,
-               (struct append_request){.term = 1,
-                                       .previous_index = 1,
-                                       .previous_term = 1,
-                                       .commit_index = 2,
-                                       .entries = entries,
-                                       .count = 2});
+    (void)receive_append(&master, 2,
+                         (struct append_request){.term = 1,
+                                                 .previous_index = 1,
+                                                 .previous_term = 1,
+                                                 .commit_index = 2,
+                                                 .entries = entries,
+                                                 .count = 2});
     assert_int_equal(master.quorum.members.count, 1);
     assert_int_equal(master.quorum.settled_members.count, 2);
     assert_int_equal(master.quorum.settled_members_index, 2);
-    (void)take(&master, 2,
-               (struct append_request){.term = 2,
-                                       .previous_index = 2,
-                                       .previous_term = 1,
-                                       .commit_index = 2,
-                                       .entries = &other,
-                                       .count = 1});
+    (void)receive_append(&master, 2,
+                         (struct append_request){.term = 2,
+                                                 .previous_index = 2,
+                                                 .previous_term = 1,
+                                                 .commit_index = 2,
+                                                 .entries = &other,
+                                                 .count = 1});
     assert_int_equal(master.quorum.members.count, 2);
     assert_int_equal(master.quorum.members_index, 2);
     journal_log_deinit(&master.log);
 }
 
-/* Master 2, which has all, is the majority that the leader needs. */
+/* Commit the whole log with an acknowledgement from master 2, which completes the majority. */
 static void commit_all(struct master *master)
 {
     struct append_sent sent = {.term = master->quorum.term, .sent_ms = master->now_ms};
@@ -184,7 +185,7 @@ static void commit_all(struct master *master)
     assert_int_equal(master->quorum.commit_index, reply.index);
 }
 
-static void change(struct master *master, size_t count)
+static void change_members(struct master *master, size_t count)
 {
     const struct quorum_members members = members_of(count);
     struct alx_error err;
@@ -193,8 +194,8 @@ static void change(struct master *master, size_t count)
     commit_all(master);
 }
 
-/* What was asked before is answered late. */
-static void who_is_removed_and_added_again_is_sent_entries(void **state)
+/* A request sent before the removal completes after the member is added again. */
+static void a_removed_and_readded_member_is_sent_entries(void **state)
 {
     struct vote_reply yes = {.granted = true};
     struct append_sent before;
@@ -202,14 +203,14 @@ static void who_is_removed_and_added_again_is_sent_entries(void **state)
 
     (void)state;
     master_init(&master, 3);
-    (void)take(&master, 2, (struct append_request){.term = 1});
+    (void)receive_append(&master, 2, (struct append_request){.term = 1});
     quorum_on_elect(&master.quorum, 2, 1, master.now_ms);
     quorum_on_vote_reply(&master.quorum, 2, &(struct vote_request){.term = 2}, &yes, master.now_ms);
     assert_int_equal(master.quorum.role, QUORUM_LEADER);
     before = master.sent;
     commit_all(&master);
-    change(&master, 2);
-    change(&master, 3);
+    change_members(&master, 2);
+    change_members(&master, 3);
     quorum_on_append_reply(&master.quorum, 3, &before, NULL, master.now_ms);
     master.requests = 0;
     assert_int_not_equal(quorum_propose_nothing(&master.quorum), 0);
@@ -217,9 +218,9 @@ static void who_is_removed_and_added_again_is_sent_entries(void **state)
     journal_log_deinit(&master.log);
 }
 
-/* The leader has dropped the entry by now, and does not know its term any more; the disk of this
- * master went back in time. */
-static void what_a_log_does_not_reach_is_not_committed(void **state)
+/* The leader has already dropped the entry and no longer knows its term. This master's disk was
+ * restored to an older state. */
+static void entries_past_the_end_of_the_log_are_not_committed(void **state)
 {
     const struct checkpoint_offer offer = {.term = 1, .index = 5};
     struct append_reply reply;
@@ -227,8 +228,8 @@ static void what_a_log_does_not_reach_is_not_committed(void **state)
 
     (void)state;
     master_init(&master, 3);
-    reply = take(&master, 2,
-                 (struct append_request){.term = 1, .previous_index = 5, .commit_index = 5});
+    reply = receive_append(
+        &master, 2, (struct append_request){.term = 1, .previous_index = 5, .commit_index = 5});
     assert_false(reply.accepted);
     assert_int_equal(reply.settled, 1);
     assert_true(quorum_on_checkpoint(&master.quorum, 2, &offer, &reply, master.now_ms));
@@ -239,10 +240,10 @@ static void what_a_log_does_not_reach_is_not_committed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(who_fetches_a_checkpoint_votes),
+        cmocka_unit_test(a_member_votes_while_fetching_a_checkpoint),
         cmocka_unit_test(members_fall_back_to_the_newest_committed_ones),
-        cmocka_unit_test(who_is_removed_and_added_again_is_sent_entries),
-        cmocka_unit_test(what_a_log_does_not_reach_is_not_committed),
+        cmocka_unit_test(a_removed_and_readded_member_is_sent_entries),
+        cmocka_unit_test(entries_past_the_end_of_the_log_are_not_committed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

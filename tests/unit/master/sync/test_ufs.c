@@ -1,4 +1,4 @@
-/* What the metadata sync stands on: fingerprints, remembered paths, and the guard. */
+/* Building blocks of metadata sync: fingerprints, the path cache and the UFS guard. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -39,8 +39,8 @@ static void a_fingerprint_is_written_as_alluxio_does(void **state)
     assert_string_equal(text, "TYPE:DIRECTORY UFS:s3 OWNER:_ GROUP:staff MODE:420 ");
 }
 
-static enum fingerprint_change between(const struct ufs_status *old, const struct ufs_status *now,
-                                       const char *ufs_type)
+static enum fingerprint_change compare_statuses(const struct ufs_status *old,
+                                                const struct ufs_status *now, const char *ufs_type)
 {
     char before[FINGERPRINT_BYTES], after[FINGERPRINT_BYTES];
 
@@ -49,29 +49,29 @@ static enum fingerprint_change between(const struct ufs_status *old, const struc
     return fingerprint_compare(before, after);
 }
 
-static void changes_are_told_apart(void **state)
+static void content_and_metadata_changes_are_distinguished(void **state)
 {
     struct ufs_status old = status_of("5-1.0-1.0-7"), now = old;
 
     (void)state;
-    assert_int_equal(between(&old, &now, "local"), FINGERPRINT_SAME);
+    assert_int_equal(compare_statuses(&old, &now, "local"), FINGERPRINT_SAME);
     now.mode = 0600;
-    assert_int_equal(between(&old, &now, "s3"), FINGERPRINT_METADATA);
-    now = status_of("5-1.0-2.0-7"); /* the same length and mtime, another ctime: overwritten */
-    assert_int_equal(between(&old, &now, "local"), FINGERPRINT_CONTENT);
+    assert_int_equal(compare_statuses(&old, &now, "s3"), FINGERPRINT_METADATA);
+    now = status_of("5-1.0-2.0-7"); /* same length and mtime, new ctime: overwritten */
+    assert_int_equal(compare_statuses(&old, &now, "local"), FINGERPRINT_CONTENT);
     (void)snprintf(now.owner, sizeof(now.owner), "bob"); /* chown explains the ctime */
-    assert_int_equal(between(&old, &now, "local"), FINGERPRINT_METADATA);
-    assert_int_equal(between(&old, &now, "s3"), FINGERPRINT_CONTENT);
+    assert_int_equal(compare_statuses(&old, &now, "local"), FINGERPRINT_METADATA);
+    assert_int_equal(compare_statuses(&old, &now, "s3"), FINGERPRINT_CONTENT);
     now = status_of("5-2.0-2.0-7");
     now.mode = 0600;
-    assert_int_equal(between(&old, &now, "local"), FINGERPRINT_CONTENT);
+    assert_int_equal(compare_statuses(&old, &now, "local"), FINGERPRINT_CONTENT);
     now = status_of("5-1.0-1.0-7");
     now.type = UFS_DIRECTORY;
-    assert_int_equal(between(&old, &now, "local"), FINGERPRINT_CONTENT);
+    assert_int_equal(compare_statuses(&old, &now, "local"), FINGERPRINT_CONTENT);
     assert_int_equal(fingerprint_compare("", "TYPE:FILE "), FINGERPRINT_CONTENT);
 }
 
-static void a_local_store_tells_when_an_inode_changed(void **state)
+static void a_local_fingerprint_contains_the_ctime(void **state)
 {
     struct ufs_status status = status_of("5-1.1f-a.3b9ac9ff-7");
     char text[FINGERPRINT_BYTES];
@@ -98,9 +98,9 @@ static void the_longest_names_fit(void **state)
     assert_int_equal(text[strlen(text) - 2], 'h');
 }
 
-/* --- Remembered paths --- */
+/* --- Path cache --- */
 
-static void the_least_recently_used_path_is_forgotten_first(void **state)
+static void the_least_recently_used_path_is_evicted_first(void **state)
 {
     struct path_cache *cache = path_cache_new(2);
     struct path_note note = {.mount_id = 1, .self_ms = 5}, out;
@@ -116,7 +116,7 @@ static void the_least_recently_used_path_is_forgotten_first(void **state)
     path_cache_free(cache);
 }
 
-static void later_times_are_kept_and_another_mount_begins_anew(void **state)
+static void later_times_are_kept_and_a_new_mount_resets_them(void **state)
 {
     struct path_cache *cache = path_cache_new(10);
     struct path_note out;
@@ -134,7 +134,7 @@ static void later_times_are_kept_and_another_mount_begins_anew(void **state)
     path_cache_free(cache);
 }
 
-static void forgetting_a_path_forgets_what_is_above_it_alone(void **state)
+static void invalidating_a_path_drops_ancestors_but_not_descendants(void **state)
 {
     struct path_cache *cache = path_cache_new(10);
     struct path_note note = {.mount_id = 1, .self_ms = 1}, out;
@@ -152,14 +152,14 @@ static void forgetting_a_path_forgets_what_is_above_it_alone(void **state)
     path_cache_free(cache);
 }
 
-static void a_fact_seen_before_the_path_was_forgotten_is_not_kept(void **state)
+static void a_put_with_a_stale_generation_is_ignored(void **state)
 {
     struct path_cache *cache = path_cache_new(10);
     struct path_note note = {.mount_id = 1, .self_ms = 1}, out;
     uint64_t generation = path_cache_generation(cache, "/a/b");
 
     (void)state;
-    path_cache_forget(cache, "/a/b/c"); /* made below meanwhile, so /a/b is there */
+    path_cache_forget(cache, "/a/b/c"); /* a child was created meanwhile, so /a/b exists */
     path_cache_put_if(cache, "/a/b", &note, generation);
     assert_false(path_cache_get(cache, "/a/b", &out));
     path_cache_put_if(cache, "/a/b", &note, path_cache_generation(cache, "/a/b"));
@@ -167,7 +167,7 @@ static void a_fact_seen_before_the_path_was_forgotten_is_not_kept(void **state)
     path_cache_free(cache);
 }
 
-static void a_cache_without_room_remembers_nothing(void **state)
+static void a_zero_capacity_cache_stores_nothing(void **state)
 {
     struct path_cache *cache = path_cache_new(0);
     struct path_note note = {.mount_id = 1}, out;
@@ -180,7 +180,7 @@ static void a_cache_without_room_remembers_nothing(void **state)
 
 /* --- The guard --- */
 
-static bool still(struct ufs_guard *guard, uint64_t moment, const char *path)
+static bool is_unchanged(struct ufs_guard *guard, uint64_t moment, const char *path)
 {
     ufs_guard_lock(guard);
     bool quiet = ufs_guard_unchanged(guard, moment, path);
@@ -188,7 +188,7 @@ static bool still(struct ufs_guard *guard, uint64_t moment, const char *path)
     return quiet;
 }
 
-static void a_change_touches_what_is_above_and_below_it(void **state)
+static void a_change_touches_ancestors_and_descendants(void **state)
 {
     struct ufs_guard *guard = ufs_guard_new();
     struct ufs_change change = {.path = "/a/b", .other = "/x/y"};
@@ -201,15 +201,15 @@ static void a_change_touches_what_is_above_and_below_it(void **state)
         } else {
             ufs_guard_end(guard, &change);
         }
-        assert_false(still(guard, moment, "/a/b"));
-        assert_false(still(guard, moment, "/a/b/c"));
-        assert_false(still(guard, moment, "/a"));
-        assert_false(still(guard, moment, "/x/y/z"));
-        assert_true(still(guard, moment, "/a/bc"));
-        assert_true(still(guard, moment, "/b"));
+        assert_false(is_unchanged(guard, moment, "/a/b"));
+        assert_false(is_unchanged(guard, moment, "/a/b/c"));
+        assert_false(is_unchanged(guard, moment, "/a"));
+        assert_false(is_unchanged(guard, moment, "/x/y/z"));
+        assert_true(is_unchanged(guard, moment, "/a/bc"));
+        assert_true(is_unchanged(guard, moment, "/b"));
     }
     moment = ufs_guard_now(guard);
-    assert_true(still(guard, moment, "/a/b")); /* what ended before does not count */
+    assert_true(is_unchanged(guard, moment, "/a/b")); /* changes that ended earlier do not count */
     ufs_guard_free(guard);
 }
 
@@ -247,7 +247,7 @@ static void a_directory_stays_in_place_while_things_change_below_it(void **state
     ufs_guard_free(guard);
 }
 
-static void so_much_change_that_nothing_is_known_counts_as_changed(void **state)
+static void history_overflow_counts_as_changed(void **state)
 {
     struct ufs_guard *guard = ufs_guard_new();
     uint64_t moment = ufs_guard_now(guard);
@@ -268,7 +268,7 @@ static void so_much_change_that_nothing_is_known_counts_as_changed(void **state)
     ufs_guard_free(guard);
 }
 
-static void children_are_touched_by_what_touches_their_paths(void **state)
+static void touched_children_match_per_path_checks(void **state)
 {
     static const char *const names[] = {"a", "b", "b ", "bc", "c"};
     static const char *const changed[] = {"/d/b",  "/d/b/x/y", "/d/bc", "/d/a",  "/d/bcd", "/d/c/a",
@@ -297,7 +297,7 @@ static void children_are_touched_by_what_touches_their_paths(void **state)
                 char path[PATH_BUFFER_BYTES];
 
                 assert_true(path_join(directories[at], names[name], path));
-                assert_int_equal(touched[name], !still(guard, 0, path));
+                assert_int_equal(touched[name], !is_unchanged(guard, 0, path));
                 any |= touched[name];
             }
             assert_int_equal(said, any);
@@ -311,7 +311,7 @@ struct waiter {
     bool runs, given_up;
 };
 
-static void note_turn(struct ufs_change *change)
+static void on_granted(struct ufs_change *change)
 {
     container_of(change, struct waiter, change)->runs = true;
 }
@@ -326,11 +326,11 @@ static struct waiter waiter_of(const char *path, const char *other, enum ufs_cha
     return (struct waiter){.change = {.path = path,
                                       .other = other,
                                       .kind = kind,
-                                      .granted = note_turn,
+                                      .granted = on_granted,
                                       .given_up = was_given_up}};
 }
 
-static void changes_of_one_path_have_their_turns(void **state)
+static void conflicting_changes_run_in_order(void **state)
 {
     struct ufs_guard *guard = ufs_guard_new();
     struct waiter move = waiter_of("/d/x", "/d/z", UFS_CHANGE_TREE);
@@ -344,7 +344,7 @@ static void changes_of_one_path_have_their_turns(void **state)
     assert_false(ufs_guard_enter(guard, &rival.change));
     assert_false(ufs_guard_enter(guard, &above.change));
     assert_true(ufs_guard_enter(guard, &elsewhere.change));
-    assert_false(ufs_guard_enter(guard, &late.change)); /* behind what waits for all of /d */
+    assert_false(ufs_guard_enter(guard, &late.change)); /* queued behind the waiter for all of /d */
     ufs_guard_end(guard, &elsewhere.change);
     assert_false(rival.runs || above.runs || late.runs);
     ufs_guard_end(guard, &move.change);
@@ -357,7 +357,7 @@ static void changes_of_one_path_have_their_turns(void **state)
     ufs_guard_free(guard);
 }
 
-static void who_is_given_up_is_in_nobodys_way(void **state)
+static void an_abandoned_waiter_does_not_block_others(void **state)
 {
     struct ufs_guard *guard = ufs_guard_new();
     struct waiter dead = waiter_of("/d/f", NULL, UFS_CHANGE_TREE);
@@ -377,14 +377,14 @@ static void who_is_given_up_is_in_nobodys_way(void **state)
     ufs_guard_end(guard, &move.change);
     assert_true(removal.runs);
     ufs_guard_end(guard, &removal.change);
-    late.given_up = true; /* before it could wait */
+    late.given_up = true; /* abandoned before it could wait */
     assert_true(ufs_guard_enter(guard, &late.change));
     ufs_guard_end(guard, &late.change);
     ufs_guard_end(guard, &dead.change);
     ufs_guard_free(guard);
 }
 
-static void a_change_without_a_turn_is_refused_and_does_not_wait(void **state)
+static void a_change_without_a_callback_is_refused_instead_of_queued(void **state)
 {
     struct ufs_guard *guard = ufs_guard_new();
     struct ufs_change tree = {.path = "/d", .kind = UFS_CHANGE_TREE};
@@ -394,7 +394,7 @@ static void a_change_without_a_turn_is_refused_and_does_not_wait(void **state)
     (void)state;
     assert_true(ufs_guard_enter(guard, &tree));
     assert_false(ufs_guard_enter(guard, &below));
-    assert_true(ufs_guard_enter(guard, &beside)); /* it meets nothing */
+    assert_true(ufs_guard_enter(guard, &beside)); /* this kind of change conflicts with nothing */
     assert_false(ufs_guard_enter(guard, &onto.change));
     ufs_guard_end(guard, &tree);
     assert_true(onto.runs);
@@ -409,21 +409,21 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_fingerprint_is_written_as_alluxio_does),
-        cmocka_unit_test(changes_are_told_apart),
-        cmocka_unit_test(a_local_store_tells_when_an_inode_changed),
+        cmocka_unit_test(content_and_metadata_changes_are_distinguished),
+        cmocka_unit_test(a_local_fingerprint_contains_the_ctime),
         cmocka_unit_test(the_longest_names_fit),
-        cmocka_unit_test(the_least_recently_used_path_is_forgotten_first),
-        cmocka_unit_test(later_times_are_kept_and_another_mount_begins_anew),
-        cmocka_unit_test(forgetting_a_path_forgets_what_is_above_it_alone),
-        cmocka_unit_test(a_fact_seen_before_the_path_was_forgotten_is_not_kept),
-        cmocka_unit_test(a_cache_without_room_remembers_nothing),
-        cmocka_unit_test(a_change_touches_what_is_above_and_below_it),
+        cmocka_unit_test(the_least_recently_used_path_is_evicted_first),
+        cmocka_unit_test(later_times_are_kept_and_a_new_mount_resets_them),
+        cmocka_unit_test(invalidating_a_path_drops_ancestors_but_not_descendants),
+        cmocka_unit_test(a_put_with_a_stale_generation_is_ignored),
+        cmocka_unit_test(a_zero_capacity_cache_stores_nothing),
+        cmocka_unit_test(a_change_touches_ancestors_and_descendants),
         cmocka_unit_test(a_directory_stays_in_place_while_things_change_below_it),
-        cmocka_unit_test(so_much_change_that_nothing_is_known_counts_as_changed),
-        cmocka_unit_test(children_are_touched_by_what_touches_their_paths),
-        cmocka_unit_test(changes_of_one_path_have_their_turns),
-        cmocka_unit_test(who_is_given_up_is_in_nobodys_way),
-        cmocka_unit_test(a_change_without_a_turn_is_refused_and_does_not_wait),
+        cmocka_unit_test(history_overflow_counts_as_changed),
+        cmocka_unit_test(touched_children_match_per_path_checks),
+        cmocka_unit_test(conflicting_changes_run_in_order),
+        cmocka_unit_test(an_abandoned_waiter_does_not_block_others),
+        cmocka_unit_test(a_change_without_a_callback_is_refused_instead_of_queued),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* When what a store has told of is looked at, and in which portions. */
+/* Debouncing and batching of UFS change events. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>
@@ -11,127 +11,128 @@
 #define NAMES_MAX 3u
 #define BUSY_MAX_MS 10000u
 
-static int make_news(void **state)
+static int set_up(void **state)
 {
     *state = ufs_events_new(NAMES_MAX);
     return *state == NULL ? -1 : 0;
 }
 
-static int free_news(void **state)
+static int tear_down(void **state)
 {
     ufs_events_free(*state);
     return 0;
 }
 
-static void changes_of_a_moment_come_together(void **state)
+static void events_close_in_time_are_batched(void **state)
 {
-    struct ufs_events *news = *state;
-    struct ufs_event_batch *change;
+    struct ufs_events *events = *state;
+    struct ufs_event_batch *batch;
 
-    assert_true(ufs_events_add(news, "/d", "a", false, 0));
-    assert_true(ufs_events_add(news, "/d", "b", false, 100));
-    assert_true(ufs_events_add(news, "/d", "a", false, 150));
-    assert_null(ufs_events_take(news, 150 + UFS_EVENTS_SETTLE_MS - 1, BUSY_MAX_MS));
-    change = ufs_events_take(news, 150 + UFS_EVENTS_SETTLE_MS, BUSY_MAX_MS);
-    assert_non_null(change);
-    assert_string_equal(change->path, "/d");
-    assert_int_equal(change->name_count, 2);
-    assert_string_equal(change->names[0], "a");
-    assert_string_equal(change->names[1], "b");
-    assert_false(change->whole || change->tree);
-    ufs_event_batch_free(change);
-    assert_null(ufs_events_take(news, 100000, BUSY_MAX_MS));
+    assert_true(ufs_events_add(events, "/d", "a", false, 0));
+    assert_true(ufs_events_add(events, "/d", "b", false, 100));
+    assert_true(ufs_events_add(events, "/d", "a", false, 150));
+    assert_null(ufs_events_take(events, 150 + UFS_EVENTS_SETTLE_MS - 1, BUSY_MAX_MS));
+    batch = ufs_events_take(events, 150 + UFS_EVENTS_SETTLE_MS, BUSY_MAX_MS);
+    assert_non_null(batch);
+    assert_string_equal(batch->path, "/d");
+    assert_int_equal(batch->name_count, 2);
+    assert_string_equal(batch->names[0], "a");
+    assert_string_equal(batch->names[1], "b");
+    assert_false(batch->whole || batch->tree);
+    ufs_event_batch_free(batch);
+    assert_null(ufs_events_take(events, 100000, BUSY_MAX_MS));
 }
 
-static void a_file_that_never_rests_is_looked_at_nevertheless(void **state)
+static void a_constantly_changing_file_is_still_delivered(void **state)
 {
-    struct ufs_events *news = *state;
-    struct ufs_event_batch *change = NULL;
+    struct ufs_events *events = *state;
+    struct ufs_event_batch *batch = NULL;
     uint64_t now_ms = 0;
 
-    for (; change == NULL; now_ms += 50) {
+    for (; batch == NULL; now_ms += 50) {
         assert_in_range(now_ms, 0, UFS_EVENTS_QUIET_MS);
-        assert_true(ufs_events_add(news, "/d", "log", false, now_ms));
-        change = ufs_events_take(news, now_ms, BUSY_MAX_MS);
+        assert_true(ufs_events_add(events, "/d", "log", false, now_ms));
+        batch = ufs_events_take(events, now_ms, BUSY_MAX_MS);
     }
-    assert_int_equal(change->name_count, 1);
-    ufs_event_batch_free(change);
+    assert_int_equal(batch->name_count, 1);
+    ufs_event_batch_free(batch);
 }
 
-static void a_busy_directory_waits_for_quiet_but_not_for_ever(void **state)
+static void a_busy_directory_is_debounced_up_to_a_limit(void **state)
 {
-    struct ufs_events *news = *state;
-    struct ufs_event_batch *change = NULL;
+    struct ufs_events *events = *state;
+    struct ufs_event_batch *batch = NULL;
     char name[16];
     uint64_t now_ms = 0;
 
-    for (unsigned i = 0; change == NULL; i++, now_ms += 100) {
+    for (unsigned i = 0; batch == NULL; i++, now_ms += 100) {
         assert_in_range(now_ms, 0, BUSY_MAX_MS);
         (void)snprintf(name, sizeof(name), "%u", i);
-        assert_true(ufs_events_add(news, "/busy", name, false, now_ms));
+        assert_true(ufs_events_add(events, "/busy", name, false, now_ms));
         /* The first few names are too few to call it busy. */
-        change = i < NAMES_MAX ? NULL : ufs_events_take(news, now_ms, BUSY_MAX_MS);
+        batch = i < NAMES_MAX ? NULL : ufs_events_take(events, now_ms, BUSY_MAX_MS);
     }
     assert_int_equal(now_ms - 100, BUSY_MAX_MS);
-    assert_true(change->whole);
-    ufs_event_batch_free(change);
+    assert_true(batch->whole);
+    ufs_event_batch_free(batch);
     for (unsigned i = 0; i <= NAMES_MAX; i++) {
         (void)snprintf(name, sizeof(name), "%u", i);
-        assert_true(ufs_events_add(news, "/busy", name, false, now_ms));
+        assert_true(ufs_events_add(events, "/busy", name, false, now_ms));
     }
-    assert_null(ufs_events_take(news, now_ms + UFS_EVENTS_QUIET_MS - 1, BUSY_MAX_MS));
-    change = ufs_events_take(news, now_ms + UFS_EVENTS_QUIET_MS, BUSY_MAX_MS);
-    assert_non_null(change);
-    ufs_event_batch_free(change);
+    assert_null(ufs_events_take(events, now_ms + UFS_EVENTS_QUIET_MS - 1, BUSY_MAX_MS));
+    batch = ufs_events_take(events, now_ms + UFS_EVENTS_QUIET_MS, BUSY_MAX_MS);
+    assert_non_null(batch);
+    ufs_event_batch_free(batch);
 }
 
-static void what_could_not_be_looked_at_comes_again_with_what_is_new(void **state)
+static void a_requeued_batch_merges_with_new_events(void **state)
 {
-    struct ufs_events *news = *state;
-    struct ufs_event_batch *change;
+    struct ufs_events *events = *state;
+    struct ufs_event_batch *batch;
 
-    assert_true(ufs_events_add(news, "/d", "a", false, 0));
-    assert_true(ufs_events_add(news, "/", "tree", true, 0));
-    change = ufs_events_take(news, 1000, BUSY_MAX_MS);
-    assert_true(ufs_events_add(news, "/d", "b", false, 1000));
-    assert_true(ufs_events_put_back(news, change, 1000));
-    change = ufs_events_take(news, 1000, BUSY_MAX_MS);
-    assert_string_equal(change->path, "/tree");
-    assert_true(change->tree);
-    assert_true(ufs_events_put_back(news, change, 1001));
-    assert_null(ufs_events_take(news, 1000, BUSY_MAX_MS)); /* who took it knows an older time */
-    change = ufs_events_take(news, 2001, BUSY_MAX_MS);
-    assert_int_equal(change->name_count, 2);
-    ufs_event_batch_free(change);
-    change = ufs_events_take(news, 2001, BUSY_MAX_MS);
-    assert_true(change->tree);
-    ufs_event_batch_free(change);
+    assert_true(ufs_events_add(events, "/d", "a", false, 0));
+    assert_true(ufs_events_add(events, "/", "tree", true, 0));
+    batch = ufs_events_take(events, 1000, BUSY_MAX_MS);
+    assert_true(ufs_events_add(events, "/d", "b", false, 1000));
+    assert_true(ufs_events_put_back(events, batch, 1000));
+    batch = ufs_events_take(events, 1000, BUSY_MAX_MS);
+    assert_string_equal(batch->path, "/tree");
+    assert_true(batch->tree);
+    assert_true(ufs_events_put_back(events, batch, 1001));
+    assert_null(
+        ufs_events_take(events, 1000, BUSY_MAX_MS)); /* the caller's clock reading is older */
+    batch = ufs_events_take(events, 2001, BUSY_MAX_MS);
+    assert_int_equal(batch->name_count, 2);
+    ufs_event_batch_free(batch);
+    batch = ufs_events_take(events, 2001, BUSY_MAX_MS);
+    assert_true(batch->tree);
+    ufs_event_batch_free(batch);
 }
 
-static void too_much_is_refused_and_not_kept(void **state)
+static void events_beyond_the_directory_limit_are_refused(void **state)
 {
-    struct ufs_events *news = *state;
+    struct ufs_events *events = *state;
     char path[16];
 
     for (unsigned i = 0; i < UFS_EVENTS_DIRECTORIES_MAX; i++) {
         (void)snprintf(path, sizeof(path), "/%u", i);
-        assert_true(ufs_events_add(news, path, "a", false, 0));
+        assert_true(ufs_events_add(events, path, "a", false, 0));
     }
-    assert_true(ufs_events_add(news, "/0", "b", false, 0));
-    assert_false(ufs_events_add(news, "/one more", "a", false, 0));
+    assert_true(ufs_events_add(events, "/0", "b", false, 0));
+    assert_false(ufs_events_add(events, "/one more", "a", false, 0));
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(changes_of_a_moment_come_together, make_news, free_news),
-        cmocka_unit_test_setup_teardown(a_file_that_never_rests_is_looked_at_nevertheless,
-                                        make_news, free_news),
-        cmocka_unit_test_setup_teardown(a_busy_directory_waits_for_quiet_but_not_for_ever,
-                                        make_news, free_news),
-        cmocka_unit_test_setup_teardown(what_could_not_be_looked_at_comes_again_with_what_is_new,
-                                        make_news, free_news),
-        cmocka_unit_test_setup_teardown(too_much_is_refused_and_not_kept, make_news, free_news),
+        cmocka_unit_test_setup_teardown(events_close_in_time_are_batched, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_constantly_changing_file_is_still_delivered, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(a_busy_directory_is_debounced_up_to_a_limit, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(a_requeued_batch_merges_with_new_events, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(events_beyond_the_directory_limit_are_refused, set_up,
+                                        tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* Comparing with a store while the master changes it itself. A change comes when the store has answered, and before
- * the answer is acted upon. */
+/* Metadata sync racing with the master's own changes to the UFS. Each change is injected after the
+ * UFS has replied and before the sync acts on the reply. */
 #include <pthread.h>
 #include <semaphore.h>
 #include <setjmp.h>
@@ -28,9 +28,9 @@ static struct conf *conf;
 static struct master master;
 static struct ufs_mount *mount;
 static struct ufs *ufs;
-static struct ufs_driver driver; /* the local one, but for stat() */
-static const char *asked_for;    /* when the store has told of it, @meanwhile comes, once */
-static void (*meanwhile)(void);
+static struct ufs_driver driver; /* the local driver with stat() overridden */
+static const char *trigger_path; /* after a stat() of this path, @after_stat runs once */
+static void (*after_stat)(void);
 
 static void must(enum alx_code code, const struct alx_error *err)
 {
@@ -44,14 +44,14 @@ static enum alx_code stat_and_change(struct ufs *of, const char *path, struct uf
 {
     enum alx_code code = ufs_local_driver.stat(of, path, out, err);
 
-    if (asked_for != NULL && strcmp(path, asked_for) == 0) {
-        asked_for = NULL;
-        meanwhile();
+    if (trigger_path != NULL && strcmp(path, trigger_path) == 0) {
+        trigger_path = NULL;
+        after_stat();
     }
     return code;
 }
 
-/* What a comparison needs of a master: nobody else uses the store. */
+/* Set up the parts of a master that metadata sync needs. Nothing else uses the UFS. */
 static int set_up(void **state)
 {
     char uri[128], journal[128];
@@ -73,7 +73,7 @@ static int set_up(void **state)
     master = (struct master){.conf = conf, .clock = clock_real(), .block_size_bytes = 1 << 20};
     journal_options_init(&options);
     options.folder = journal;
-    options.address = "127.0.0.1:19200"; /* alone, it does not listen there */
+    options.address = "127.0.0.1:19200"; /* a standalone master does not listen */
     options.free_bytes_min = 1;
     must(journal_format(&options, &err), &err);
     must(namespace_new(NULL, &master.ns, &err), &err);
@@ -122,7 +122,7 @@ static int tear_down(void **state)
     return system(command);
 }
 
-static void in_store(const char *shell)
+static void run_in_ufs(const char *shell)
 {
     char command[256];
 
@@ -142,7 +142,7 @@ static void sync_root(enum sync_depth depth, int64_t interval_ms)
     must(sync_task_run(&task, &err), &err);
 }
 
-/* 0: it is not there. */
+/* Return the inode id of @path, or 0 if it does not exist. */
 static uint64_t id_of(const char *path, uint8_t *out_persistence)
 {
     struct namespace_lookup found;
@@ -173,7 +173,7 @@ static void set_persistence(const char *path, Alluxd__Journal__Persistence persi
     must(journal_change(master.journal, &command, &result, &err), &err);
 }
 
-/* As master/persist does: in the place of a directory that has gone there is a new one. */
+/* Persist a file as master/persist does, recreating its directory if that is gone. */
 static void persist(const char *directory, const char *name)
 {
     char path[64], shell[128];
@@ -182,7 +182,7 @@ static void persist(const char *directory, const char *name)
     (void)snprintf(path, sizeof(path), "%s/%s", directory, name);
     (void)snprintf(shell, sizeof(shell), "mkdir -p .%s && touch .%s", directory, path);
     ufs_guard_begin(master.guard, &change);
-    in_store(shell);
+    run_in_ufs(shell);
     set_persistence(path, ALLUXD__JOURNAL__PERSISTENCE__PERSISTED);
     ufs_guard_end(master.guard, &change);
 }
@@ -193,14 +193,14 @@ static void persist_both(void)
     persist("/b", "file");
 }
 
-static void what_is_persisted_while_its_directory_is_found_gone_stays(void **state)
+static void a_file_persisted_during_the_sync_of_its_deleted_directory_is_kept(void **state)
 {
     const char *const paths[] = {"/a", "/a/deep", "/a/deep/file", "/b", "/b/file"};
     uint64_t ids[5];
     uint8_t persistence;
 
     (void)state;
-    in_store("mkdir -p a/deep b && touch a/deep/file a/deep/gone b/file b/gone");
+    run_in_ufs("mkdir -p a/deep b && touch a/deep/file a/deep/gone b/file b/gone");
     sync_root(SYNC_RECURSIVE, -1);
     for (size_t i = 0; i < 5; i++) {
         ids[i] = id_of(paths[i], &persistence);
@@ -208,12 +208,12 @@ static void what_is_persisted_while_its_directory_is_found_gone_stays(void **sta
     }
     set_persistence("/a/deep/file", ALLUXD__JOURNAL__PERSISTENCE__TO_BE_PERSISTED);
     set_persistence("/b/file", ALLUXD__JOURNAL__PERSISTENCE__TO_BE_PERSISTED);
-    in_store("rm -r a b");
-    /* By then it is known that /a has gone, and not yet what stays of /a/deep. */
-    asked_for = "/b";
-    meanwhile = persist_both;
+    run_in_ufs("rm -r a b");
+    /* At this point the sync knows that /a is gone, but not yet what remains of /a/deep. */
+    trigger_path = "/b";
+    after_stat = persist_both;
     sync_root(SYNC_CHILDREN, 0);
-    assert_null(asked_for);
+    assert_null(trigger_path);
     for (size_t i = 0; i < 5; i++) {
         assert_int_equal(id_of(paths[i], &persistence), ids[i]);
         assert_int_equal(persistence, INODE_PERSISTED);
@@ -222,13 +222,13 @@ static void what_is_persisted_while_its_directory_is_found_gone_stays(void **sta
     assert_int_equal(id_of("/b/gone", &persistence), 0);
 }
 
-/* --- What is not there --- */
+/* --- Absent paths --- */
 
 static struct ufs_change moving = {.path = "/moving", .other = "/moved", .kind = UFS_CHANGE_TREE};
 
 static void move_back(void)
 {
-    in_store("mv moved moving");
+    run_in_ufs("mv moved moving");
     ufs_guard_end(master.guard, &moving);
 }
 
@@ -241,26 +241,26 @@ static enum alx_code load(const char *path)
     return sync_task_run(&task, &err);
 }
 
-/* Else who makes it there hides what the store has. */
+/* Otherwise a client could create that name and hide the file in the UFS. */
 static void a_file_is_not_absent_while_its_directory_is_renamed(void **state)
 {
     uint8_t persistence;
 
     (void)state;
-    in_store("mkdir moving && touch moving/file moving/other");
+    run_in_ufs("mkdir moving && touch moving/file moving/other");
     assert_int_equal(load("/moving"), ALX_OK);
     ufs_guard_begin(master.guard, &moving);
-    in_store("mv moving moved");
+    run_in_ufs("mv moving moved");
     assert_int_equal(load("/moving/other"), ALX_UNAVAILABLE);
-    asked_for = "/moving/file";
-    meanwhile = move_back;
+    trigger_path = "/moving/file";
+    after_stat = move_back;
     assert_int_equal(load("/moving/file"), ALX_OK);
-    assert_null(asked_for);
+    assert_null(trigger_path);
     assert_int_not_equal(id_of("/moving/file", &persistence), 0);
     assert_false(ufs_sync_is_fresh(master.sync, "/moving/other", SYNC_SELF, SYNC_LOAD_ONCE, -1));
 }
 
-static void who_leads_again_remembers_nothing_as_absent(void **state)
+static void regaining_leadership_clears_the_absent_cache(void **state)
 {
     (void)state;
     assert_int_equal(load("/absent"), ALX_OK);
@@ -269,10 +269,10 @@ static void who_leads_again_remembers_nothing_as_absent(void **state)
     assert_false(ufs_sync_is_fresh(master.sync, "/absent", SYNC_SELF, SYNC_LOAD_ONCE, -1));
 }
 
-/* --- A store that lists whole trees --- */
+/* --- A UFS that lists whole trees --- */
 
 static atomic_uint lists, tree_lists;
-static unsigned answered_max; /* directories that a listing of trees tells of before it fails */
+static unsigned listed_max; /* directories that a tree listing returns before it fails */
 
 static enum alx_code count_list(struct ufs *of, const char *path, ufs_visit_fn visit, void *context,
                                 struct alx_error *err)
@@ -322,7 +322,7 @@ static bool visit_below(void *context, const char *name, const struct ufs_status
 static enum alx_code list_trees(struct ufs *of, const struct ufs_trees *trees,
                                 struct alx_error *err)
 {
-    struct below below = {.trees = trees, .of = of, .left = answered_max};
+    struct below below = {.trees = trees, .of = of, .left = listed_max};
 
     atomic_fetch_add(&tree_lists, 1);
     (void)strcpy(below.path, strcmp(trees->path, "/") == 0 ? "" : trees->path);
@@ -363,7 +363,7 @@ static void count_inode(const char *path, unsigned *out_files, unsigned *out_unl
 
 static unsigned settled_count;
 
-/* A walk that comes to @path finds all before it as it stays. */
+/* Check that everything before @path in walk order is completely loaded. */
 static void check_settled(struct sync_task *task, const char *path)
 {
     unsigned files = 0, unlisted = 0;
@@ -395,7 +395,7 @@ static void load_trees(int64_t interval_ms)
     must(sync_task_run(&task, &err), &err);
 }
 
-static void a_tree_is_whole_however_much_of_it_is_listed_at_once(void **state)
+static void a_tree_loads_fully_despite_partial_tree_listings(void **state)
 {
     unsigned files = 0, unlisted = 0;
 
@@ -403,13 +403,13 @@ static void a_tree_is_whole_however_much_of_it_is_listed_at_once(void **state)
     driver.can.trees = true;
     driver.list_trees = list_trees;
     driver.list = count_list;
-    in_store(
+    run_in_ufs(
         "for i in $(seq -w 0 59); do mkdir -p trees/$i/in/empty; touch trees/$i/a trees/$i/in/b "
         "trees/$i/in/c; done");
-    for (answered_max = 0; answered_max < 600; answered_max = answered_max * 4 + 1) {
-        in_store("mv trees kept && rm -rf trees");
-        sync_root(SYNC_CHILDREN, 0); /* forget them */
-        in_store("mv kept trees");
+    for (listed_max = 0; listed_max < 600; listed_max = listed_max * 4 + 1) {
+        run_in_ufs("mv trees kept && rm -rf trees");
+        sync_root(SYNC_CHILDREN, 0); /* drop them from the namespace */
+        run_in_ufs("mv kept trees");
         sync_root(SYNC_CHILDREN, 0);
         lists = tree_lists = settled_count = files = unlisted = 0;
         load_trees(-1);
@@ -418,13 +418,13 @@ static void a_tree_is_whole_however_much_of_it_is_listed_at_once(void **state)
         assert_int_equal(unlisted, 0);
         assert_true(settled_count > 0);
     }
-    /* The last time all was answered: one listing of /trees itself, and few of the rest. */
+    /* The last round had no failure: one listing of /trees itself, and a few for the rest. */
     assert_int_equal(lists, 1);
     assert_in_range(tree_lists, 1, 30);
 
-    /* What is gone goes, and a store that fails half way takes nothing with it. */
-    in_store("rm -r trees/07 trees/30/in/b");
-    for (answered_max = 0; answered_max < 600; answered_max = answered_max * 20 + 1) {
+    /* Deleted paths are removed, and a listing that fails halfway removes nothing else. */
+    run_in_ufs("rm -r trees/07 trees/30/in/b");
+    for (listed_max = 0; listed_max < 600; listed_max = listed_max * 20 + 1) {
         load_trees(0);
         files = unlisted = 0;
         count_inode("/trees", &files, &unlisted);
@@ -434,12 +434,12 @@ static void a_tree_is_whole_however_much_of_it_is_listed_at_once(void **state)
     driver.stat = stat_and_change;
 }
 
-/* --- A run that takes nothing, while the store has more than it may hold --- */
+/* --- A stalled sync, while the UFS returns more than it may buffer --- */
 
-static sem_t go_on, passed;
-static atomic_uint told_names;
+static sem_t resume, passed;
+static atomic_uint listed_names;
 
-static enum alx_code list_much(struct ufs *of, const struct ufs_trees *trees, struct alx_error *err)
+static enum alx_code list_many(struct ufs *of, const struct ufs_trees *trees, struct alx_error *err)
 {
     const struct ufs_status status = {.type = UFS_FILE, .content_hash = "x"};
     char name[16];
@@ -451,11 +451,11 @@ static enum alx_code list_much(struct ufs *of, const struct ufs_trees *trees, st
             return ALX_OK;
         }
         if (strcmp(trees->names[i], "0") == 0) {
-            (void)sem_wait(&go_on);
+            (void)sem_wait(&resume);
         }
         for (unsigned j = 0; j < 60000 && strcmp(trees->names[i], "0") != 0; j++) {
             (void)snprintf(name, sizeof(name), "%u", j);
-            atomic_fetch_add(&told_names, 1);
+            atomic_fetch_add(&listed_names, 1);
             if (!trees->visit(trees->context, name, &status)) {
                 return ALX_OK;
             }
@@ -465,7 +465,7 @@ static enum alx_code list_much(struct ufs *of, const struct ufs_trees *trees, st
     return ALX_OK;
 }
 
-static void *load_much(void *code)
+static void *load_many(void *code)
 {
     struct sync_task task = {.sync = master.sync,
                              .path = "/much",
@@ -484,7 +484,7 @@ static void pass(struct pool_job *job)
     (void)sem_post(&passed);
 }
 
-static void a_run_that_holds_enough_leaves_threads_of_the_mount_to_others(void **state)
+static void a_sync_with_full_buffers_does_not_hold_all_mount_threads(void **state)
 {
     struct pool_job other = {.run = pass};
     enum alx_code code = ALX_OK;
@@ -493,37 +493,37 @@ static void a_run_that_holds_enough_leaves_threads_of_the_mount_to_others(void *
     pthread_t thread;
 
     (void)state;
-    (void)sem_init(&go_on, 0, 0);
+    (void)sem_init(&resume, 0, 0);
     (void)sem_init(&passed, 0, 0);
-    in_store("mkdir -p much/0 much/1 much/2 much/3 much/4 much/5 much/6 much/7");
+    run_in_ufs("mkdir -p much/0 much/1 much/2 much/3 much/4 much/5 much/6 much/7");
     sync_root(SYNC_CHILDREN, 0);
     driver.can.trees = true;
-    driver.list_trees = list_much;
-    assert_int_equal(pthread_create(&thread, NULL, load_much, &code), 0);
+    driver.list_trees = list_many;
+    assert_int_equal(pthread_create(&thread, NULL, load_many, &code), 0);
     (void)clock_gettime(CLOCK_REALTIME, &deadline);
     deadline.tv_sec += READY_MS / 1000;
-    while (told_names < 100000 && time(NULL) < deadline.tv_sec) {
+    while (listed_names < 100000 && time(NULL) < deadline.tv_sec) {
         (void)usleep(1000);
     }
     must(pool_submit(mount->pool, &other, &err), &err);
     assert_int_equal(sem_timedwait(&passed, &deadline), 0);
 
     atomic_store(&master.sync->stopping, true);
-    (void)sem_post(&go_on);
+    (void)sem_post(&resume);
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_int_equal(code, ALX_UNAVAILABLE);
     atomic_store(&master.sync->stopping, false);
     driver = ufs_local_driver;
     driver.stat = stat_and_change;
-    in_store("rm -r much");
+    run_in_ufs("rm -r much");
     sync_root(SYNC_CHILDREN, 0);
 }
 
-/* --- A directory that goes while it is loaded --- */
+/* --- A directory that is removed while it is loaded --- */
 
 static atomic_uint lists_of_gone;
 
-static void forget(const char *path)
+static void unload_path(const char *path)
 {
     Alluxd__Journal__Command command =
         journal_command(master.clock, ALLUXD__JOURNAL__COMMAND__CHANGE_UPDATE_FROM_UFS);
@@ -548,8 +548,9 @@ static void forget(const char *path)
     assert_int_equal(id_of(path, &persistence), 0);
 }
 
-/* The listing ahead fails. So the run itself asks, after it has looked at the directory. */
-static enum alx_code list_and_forget(struct ufs *of, const char *path, ufs_visit_fn visit,
+/* Fail the prefetched listing, so that the sync lists the directory itself after looking it up.
+ * Remove the directory during that second listing. */
+static enum alx_code list_and_unload(struct ufs *of, const char *path, ufs_visit_fn visit,
                                      void *context, struct alx_error *err)
 {
     if (strcmp(path, "/few/1") == 0) {
@@ -557,7 +558,7 @@ static enum alx_code list_and_forget(struct ufs *of, const char *path, ufs_visit
         case 0:
             return alx_fail(err, ALX_UNAVAILABLE, "the store has gone");
         case 1:
-            forget(path);
+            unload_path(path);
             break;
         default:
             break;
@@ -566,13 +567,13 @@ static enum alx_code list_and_forget(struct ufs *of, const char *path, ufs_visit
     return ufs_local_driver.list(of, path, visit, context, err);
 }
 
-static unsigned beginnings;
+static unsigned starts;
 
 static void check_order(struct sync_task *task, const char *path)
 {
     (void)task;
-    beginnings += strcmp(path, "/few") == 0;
-    assert_true(beginnings == 2 || strcmp(path, "/few/1") < 0);
+    starts += strcmp(path, "/few") == 0;
+    assert_true(starts == 2 || strcmp(path, "/few/1") < 0);
 }
 
 static void nothing_is_settled_behind_a_directory_that_was_not_loaded(void **state)
@@ -587,35 +588,35 @@ static void nothing_is_settled_behind_a_directory_that_was_not_loaded(void **sta
     uint8_t persistence;
 
     (void)state;
-    in_store("mkdir -p few/0 few/1 few/2 few/3 && touch few/0/a few/1/a few/2/a few/3/a");
+    run_in_ufs("mkdir -p few/0 few/1 few/2 few/3 && touch few/0/a few/1/a few/2/a few/3/a");
     sync_root(SYNC_CHILDREN, 0);
-    driver.list = list_and_forget;
+    driver.list = list_and_unload;
     must(sync_task_run(&task, &err), &err);
     driver.list = ufs_local_driver.list;
     assert_int_equal(lists_of_gone, 2);
-    assert_int_equal(beginnings, 2);
+    assert_int_equal(starts, 2);
     assert_int_not_equal(id_of("/few/3/a", &persistence), 0);
 }
 
-/* --- A directory that is away while it is listed --- */
+/* --- A directory that is temporarily renamed while it is listed --- */
 
-static bool was_away;
+static bool was_renamed;
 
-static enum alx_code list_away(struct ufs *of, const char *path, ufs_visit_fn visit, void *context,
-                               struct alx_error *err)
+static enum alx_code list_while_renamed(struct ufs *of, const char *path, ufs_visit_fn visit,
+                                        void *context, struct alx_error *err)
 {
     struct ufs_change change = {.path = "/moving", .other = "/away"};
 
-    if (strcmp(path, "/moving") != 0 || was_away) {
+    if (strcmp(path, "/moving") != 0 || was_renamed) {
         return ufs_local_driver.list(of, path, visit, context, err);
     }
-    was_away = true;
+    was_renamed = true;
     ufs_guard_begin(master.guard, &change);
     ufs_guard_end(master.guard, &change);
-    return ALX_OK; /* a store without directories has nothing there */
+    return ALX_OK; /* a UFS without directories returns an empty listing */
 }
 
-static void a_directory_that_was_away_is_not_taken_for_empty(void **state)
+static void a_temporarily_renamed_directory_is_not_treated_as_empty(void **state)
 {
     struct sync_task task = {.sync = master.sync,
                              .path = "/moving",
@@ -626,16 +627,16 @@ static void a_directory_that_was_away_is_not_taken_for_empty(void **state)
     uint8_t persistence;
 
     (void)state;
-    in_store("mkdir moving && touch moving/file");
+    run_in_ufs("mkdir moving && touch moving/file");
     sync_root(SYNC_CHILDREN, 0);
-    driver.list = list_away;
+    driver.list = list_while_renamed;
     must(sync_task_run(&task, &err), &err);
     driver.list = ufs_local_driver.list;
-    assert_true(was_away);
+    assert_true(was_renamed);
     assert_int_not_equal(id_of("/moving/file", &persistence), 0);
 }
 
-/* --- Mounts that do not open --- */
+/* --- Mounts that fail to open --- */
 
 static void add_mount(int64_t mount_id, const char *path, const char *uri, const char *endpoint)
 {
@@ -691,7 +692,7 @@ static bool refuse(void *context, struct server_request *request)
     return true;
 }
 
-static void a_mount_that_does_not_open_keeps_no_other_directory_from_being_loaded(void **state)
+static void a_failing_mount_does_not_block_loading_other_directories(void **state)
 {
     struct server *server = server_start(refuse, NULL);
     struct sync_task task = {.sync = master.sync,
@@ -705,8 +706,8 @@ static void a_mount_that_does_not_open_keeps_no_other_directory_from_being_loade
 
     (void)state;
     (void)snprintf(silent, sizeof(silent), "%s/silent", folder);
-    in_store("rm -rf * && mkdir -p later/in/deep last/in && "
-             "ln -s $(dirname $PWD)/silent/x later/link");
+    run_in_ufs("rm -rf * && mkdir -p later/in/deep last/in && "
+               "ln -s $(dirname $PWD)/silent/x later/link");
     sync_root(SYNC_CHILDREN, 0);
     add_mount(2, "/denied", "s3://bucket", server->url);
     add_mount(3, "/silent", silent, NULL);
@@ -716,12 +717,12 @@ static void a_mount_that_does_not_open_keeps_no_other_directory_from_being_loade
     server_stop(server);
 }
 
-/* --- What is mounted over a store's directories --- */
+/* --- File systems mounted over UFS directories --- */
 
-static atomic_uint covers_ended, times_asked;
+static atomic_uint covers_ended, cover_checks;
 static atomic_bool is_covered;
 
-static bool tell_cover(struct ufs *of, char *out_path)
+static bool report_cover(struct ufs *of, char *out_path)
 {
     (void)of;
     (void)strcpy(out_path, "/nobody-knows-it");
@@ -733,7 +734,7 @@ static void end_cover_late(struct ufs *of, const char *path)
     (void)of;
     (void)path;
     atomic_fetch_add(&covers_ended, 1);
-    (void)sem_wait(&go_on);
+    (void)sem_wait(&resume);
     atomic_store(&is_covered, false);
 }
 
@@ -745,7 +746,7 @@ static void *settle_covers(void *code)
     return NULL;
 }
 
-static void one_at_a_time_deals_with_what_is_mounted_over_a_store(void **state)
+static void covering_mounts_are_handled_by_one_thread_at_a_time(void **state)
 {
     enum alx_code codes[3] = {ALX_INTERNAL, ALX_INTERNAL, ALX_INTERNAL};
     int spare_threads = atomic_load(&mount->spare_threads);
@@ -753,8 +754,8 @@ static void one_at_a_time_deals_with_what_is_mounted_over_a_store(void **state)
     pthread_t threads[2];
 
     (void)state;
-    (void)sem_init(&go_on, 0, 0);
-    driver.covered = tell_cover;
+    (void)sem_init(&resume, 0, 0);
+    driver.covered = report_cover;
     driver.end_cover = end_cover_late;
     atomic_store(&is_covered, true);
     assert_int_equal(spare_threads, 1);
@@ -767,11 +768,11 @@ static void one_at_a_time_deals_with_what_is_mounted_over_a_store(void **state)
     }
     unsigned ended = atomic_load(&covers_ended);
     int left = atomic_load(&mount->spare_threads);
-    if (left < 1) { /* others need the threads of the mount, too */
+    if (left < 1) { /* the mount's remaining threads are reserved for other work */
         (void)settle_covers(&codes[2]);
     }
     for (size_t i = 0; i < 2; i++) {
-        (void)sem_post(&go_on);
+        (void)sem_post(&resume);
     }
     for (size_t i = 0; i < 2; i++) {
         assert_int_equal(pthread_join(threads[i], NULL), 0);
@@ -790,15 +791,15 @@ static bool hang_or_pass(struct ufs *of, char *out_path)
 {
     (void)out_path;
     if (of == ufs) {
-        atomic_fetch_add(&times_asked, 1);
-        (void)sem_wait(&go_on);
+        atomic_fetch_add(&cover_checks, 1);
+        (void)sem_wait(&resume);
     } else {
         (void)sem_post(&passed);
     }
     return false;
 }
 
-static void a_store_that_hangs_keeps_no_other_from_being_looked_at(void **state)
+static void a_hung_ufs_does_not_block_checking_others(void **state)
 {
     time_t deadline = time(NULL) + READY_MS / 1000;
     struct ufs_mount *other;
@@ -808,7 +809,7 @@ static void a_store_that_hangs_keeps_no_other_from_being_looked_at(void **state)
     unsigned times = 0;
 
     (void)state;
-    (void)sem_init(&go_on, 0, 0);
+    (void)sem_init(&resume, 0, 0);
     (void)sem_init(&passed, 0, 0);
     (void)snprintf(place, sizeof(place), "%s/other", folder);
     assert_int_equal(mkdir(place, 0755), 0);
@@ -817,15 +818,15 @@ static void a_store_that_hangs_keeps_no_other_from_being_looked_at(void **state)
     must(ufs_mount_open(other, true, &other_ufs, &err), &err);
     driver.covered = hang_or_pass;
     other_ufs->driver = &driver;
-    while (time(NULL) < deadline && (times < 2 || atomic_load(&times_asked) == 0)) {
+    while (time(NULL) < deadline && (times < 2 || atomic_load(&cover_checks) == 0)) {
         ufs_sync_covers(master.sync);
         (void)usleep(1000);
         times += sem_trywait(&passed) == 0;
     }
-    (void)sem_post(&go_on);
+    (void)sem_post(&resume);
     ufs_sync_wait_covers(master.sync);
     assert_true(times >= 2);
-    assert_int_equal(atomic_load(&times_asked), 1);
+    assert_int_equal(atomic_load(&cover_checks), 1);
     driver.covered = ufs_local_driver.covered;
     ufs_mount_unref(other);
 }
@@ -838,7 +839,7 @@ static enum alx_code list_but_one(struct ufs *of, const char *path, ufs_visit_fn
                : ufs_local_driver.list(of, path, visit, context, err);
 }
 
-static void a_directory_that_is_listed_for_nobody_spoils_no_tree(void **state)
+static void an_unlistable_directory_does_not_fail_a_recursive_sync(void **state)
 {
     struct sync_task task = {
         .sync = master.sync, .path = "/site", .depth = SYNC_RECURSIVE, .load = SYNC_LOAD_ALWAYS};
@@ -846,9 +847,9 @@ static void a_directory_that_is_listed_for_nobody_spoils_no_tree(void **state)
     uint8_t persistence;
 
     (void)state;
-    in_store("mkdir -p site/a site/b && touch site/a/known");
+    run_in_ufs("mkdir -p site/a site/b && touch site/a/known");
     must(sync_task_run(&task, &err), &err);
-    in_store("touch site/b/new");
+    run_in_ufs("touch site/b/new");
     driver.list = list_but_one;
     must(sync_task_run(&task, &err), &err);
     driver.list = ufs_local_driver.list;
@@ -859,17 +860,17 @@ static void a_directory_that_is_listed_for_nobody_spoils_no_tree(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_tree_is_whole_however_much_of_it_is_listed_at_once),
-        cmocka_unit_test(what_is_persisted_while_its_directory_is_found_gone_stays),
-        cmocka_unit_test(a_run_that_holds_enough_leaves_threads_of_the_mount_to_others),
+        cmocka_unit_test(a_tree_loads_fully_despite_partial_tree_listings),
+        cmocka_unit_test(a_file_persisted_during_the_sync_of_its_deleted_directory_is_kept),
+        cmocka_unit_test(a_sync_with_full_buffers_does_not_hold_all_mount_threads),
         cmocka_unit_test(nothing_is_settled_behind_a_directory_that_was_not_loaded),
-        cmocka_unit_test(a_directory_that_was_away_is_not_taken_for_empty),
-        cmocka_unit_test(a_directory_that_is_listed_for_nobody_spoils_no_tree),
-        cmocka_unit_test(a_mount_that_does_not_open_keeps_no_other_directory_from_being_loaded),
-        cmocka_unit_test(one_at_a_time_deals_with_what_is_mounted_over_a_store),
-        cmocka_unit_test(a_store_that_hangs_keeps_no_other_from_being_looked_at),
+        cmocka_unit_test(a_temporarily_renamed_directory_is_not_treated_as_empty),
+        cmocka_unit_test(an_unlistable_directory_does_not_fail_a_recursive_sync),
+        cmocka_unit_test(a_failing_mount_does_not_block_loading_other_directories),
+        cmocka_unit_test(covering_mounts_are_handled_by_one_thread_at_a_time),
+        cmocka_unit_test(a_hung_ufs_does_not_block_checking_others),
         cmocka_unit_test(a_file_is_not_absent_while_its_directory_is_renamed),
-        cmocka_unit_test(who_leads_again_remembers_nothing_as_absent),
+        cmocka_unit_test(regaining_leadership_clears_the_absent_cache),
     };
 
     return cmocka_run_group_tests(tests, set_up, tear_down);
