@@ -1,4 +1,4 @@
-/* Usages are read as people read them: completion depends on it. */
+/* Tests for the parser of usage strings, on which shell completion depends. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 
 #include "cli/usage.h"
 
-/* "-R:option" ..., one a word. */
+/* Assert that @usage parses to @wanted, which has one "text:kind" per word, e.g. "-R:option". */
 static void assert_words(const char *usage, const char *wanted)
 {
     static const char *const kinds[] = {
@@ -31,7 +31,7 @@ static void assert_words(const char *usage, const char *wanted)
     assert_string_equal(got, wanted);
 }
 
-static void options_values_and_arguments_are_told_apart(void **state)
+static void classifies_options_values_and_arguments(void **state)
 {
     (void)state;
     assert_words("ls [-d|-R] [--sort=size|name] <path> ...",
@@ -47,7 +47,7 @@ static void options_values_and_arguments_are_told_apart(void **state)
                  "--many:option <n>:value");
 }
 
-static void an_empty_or_broken_usage_ends(void **state)
+static void parsing_terminates_on_empty_or_malformed_usage(void **state)
 {
     (void)state;
     assert_words("", "");
@@ -58,8 +58,8 @@ static void an_empty_or_broken_usage_ends(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(options_values_and_arguments_are_told_apart),
-        cmocka_unit_test(an_empty_or_broken_usage_ends),
+        cmocka_unit_test(classifies_options_values_and_arguments),
+        cmocka_unit_test(parsing_terminates_on_empty_or_malformed_usage),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,22 +14,22 @@
 #include "common/base/map.h"
 #include "common/base/times.h"
 
-/* ThreadSanitizer would watch each byte of megabytes that only the test's own thread sees. */
-#define UNWATCHED __attribute__((no_sanitize("thread")))
+/* Skip ThreadSanitizer instrumentation for megabytes of data that only the test thread touches. */
+#define NO_TSAN __attribute__((no_sanitize("thread")))
 
-UNWATCHED uint8_t fake_byte(unsigned seed, uint64_t index)
+NO_TSAN uint8_t fake_byte(unsigned seed, uint64_t index)
 {
     return (uint8_t)(hash_u64(seed * 1000003ull + index / 8) >> (index % 8 * 8));
 }
 
-UNWATCHED void fake_fill(uint8_t *data, size_t length, uint64_t offset, unsigned seed)
+NO_TSAN void fake_fill(uint8_t *data, size_t length, uint64_t offset, unsigned seed)
 {
     for (size_t i = 0; i < length; i++) {
         data[i] = fake_byte(seed, offset + i);
     }
 }
 
-UNWATCHED size_t fake_difference(const uint8_t *data, size_t length, uint64_t offset, unsigned seed)
+NO_TSAN size_t fake_difference(const uint8_t *data, size_t length, uint64_t offset, unsigned seed)
 {
     size_t i = 0;
 
@@ -78,7 +78,7 @@ void fake_cache_path(const struct fake_cluster *cluster, int64_t id, char *out, 
 
 void fake_ufs_path(const struct fake_cluster *cluster, const char *path, char *out, size_t bytes)
 {
-    /* One flat directory: the fake's UFS needs no tree. */
+    /* The fake UFS is one flat directory. */
     (void)snprintf(out, bytes, "%s/ufs/%016llx", cluster->directory,
                    (unsigned long long)hash_bytes(path, strlen(path)));
 }
@@ -100,7 +100,7 @@ bool fake_fetch(struct fake_cluster *cluster, struct fake_node *node, uint64_t o
 {
     char ufs[PATH_BUFFER_BYTES], cache[PATH_BUFFER_BYTES];
     uint64_t first = offset / FAKE_PAGE_BYTES, end = offset + length;
-    static char page[FAKE_PAGE_BYTES]; /* under the lock */
+    static char page[FAKE_PAGE_BYTES]; /* protected by cluster->lock */
     uint8_t *map = NULL;
     uint64_t pages = (node->length + FAKE_PAGE_BYTES - 1) / FAKE_PAGE_BYTES;
     bool all = true;
@@ -143,7 +143,7 @@ bool fake_fetch(struct fake_cluster *cluster, struct fake_node *node, uint64_t o
 
 /* --- Starting --- */
 
-/* *port 0: any. */
+/* If *@port is 0, pick any free port. */
 static void listen_on(struct rpc_server *server, const char *host, uint16_t *port)
 {
     struct rpc_address address = {.host = host, .port = *port};
@@ -187,7 +187,7 @@ static void stop_worker(struct fake_cluster *cluster)
     rpc_server_free(cluster->worker);
 }
 
-static void override(struct fake_cluster *cluster, const char *key, const char *value)
+static void add_override(struct fake_cluster *cluster, const char *key, const char *value)
 {
     size_t at = cluster->override_count++;
 
@@ -211,14 +211,14 @@ static void make_conf(struct fake_cluster *cluster)
                    (unsigned long long)(cluster->options.block_bytes == 0
                                             ? 64ull << 20
                                             : cluster->options.block_bytes));
-    override(cluster, "alluxio.master.rpc.addresses", addresses);
-    override(cluster, "alluxd.worker.lease.socket", cluster->cache_handle_path);
-    override(cluster, "alluxio.user.hostname",
-             cluster->options.no_handle ? "elsewhere" : "127.0.0.1");
-    override(cluster, "alluxio.work.dir", cluster->directory);
-    override(cluster, "alluxio.security.authentication.type", "NOSASL");
-    override(cluster, "alluxio.user.rpc.retry.max.duration", "60s");
-    override(cluster, "alluxio.user.block.size.bytes.default", number);
+    add_override(cluster, "alluxio.master.rpc.addresses", addresses);
+    add_override(cluster, "alluxd.worker.lease.socket", cluster->cache_handle_path);
+    add_override(cluster, "alluxio.user.hostname",
+                 cluster->options.no_handle ? "elsewhere" : "127.0.0.1");
+    add_override(cluster, "alluxio.work.dir", cluster->directory);
+    add_override(cluster, "alluxio.security.authentication.type", "NOSASL");
+    add_override(cluster, "alluxio.user.rpc.retry.max.duration", "60s");
+    add_override(cluster, "alluxio.user.block.size.bytes.default", number);
     for (const char *const *extra = cluster->options.extra; extra != NULL && *extra != NULL;
          extra++) {
         ALX_ASSERT(cluster->override_count < 32);
@@ -486,7 +486,7 @@ uint8_t *fake_cluster_content(struct fake_cluster *cluster, const char *path, ui
     return data;
 }
 
-/* For the master's half. */
+/* Exported for the fake master. */
 struct fake_node *fake_new_node(struct fake_cluster *cluster, const char *path, bool folder)
 {
     return new_node(cluster, path, folder);

@@ -1,4 +1,4 @@
-/* Between the fake's master and worker. */
+/* State and helpers shared by the fake master and the fake worker. */
 #ifndef ALX_FAKE_INTERNAL_H
 #define ALX_FAKE_INTERNAL_H
 
@@ -19,22 +19,22 @@
 #define FAKE_MASTERS_MAX 5u
 
 struct fake_node {
-    char *path; /* NULL: free */
+    char *path; /* NULL: free slot */
     int64_t id;
     int64_t displaced_id; /* as in FileInfo; 0: none */
     bool folder, completed, persisted, removed_data;
-    bool to_be_persisted; /* by fake_cluster_persist() */
+    bool to_be_persisted; /* until fake_cluster_persist() */
     uint64_t length, block_bytes;
     uint32_t mode;
     char owner[64], group[64];
     int64_t mtime_ns, atime_ns;
-    int64_t origin_id; /* its first id, where it was written anew; else 0 */
-    int64_t grown_id;  /* that before it was appended to; else 0 */
-    unsigned blocks;   /* ids handed out */
-    bool cached;       /* all of it is in the cache file */
-    bool has_ufs;      /* there is a file of it in the UFS */
+    int64_t origin_id; /* first id, if the file was rewritten; else 0 */
+    int64_t grown_id;  /* id before the file was appended to; else 0 */
+    unsigned blocks;   /* block ids allocated */
+    bool cached;       /* the cache file is complete */
+    bool has_ufs;      /* the file exists in the UFS */
     uint64_t ufs_length;
-    int pages_fd; /* presence map, while it is partly cached; -1: none */
+    int pages_fd; /* page bitmap while partly cached; -1: none */
 };
 
 static inline int64_t fake_origin_id(const struct fake_node *node)
@@ -43,7 +43,7 @@ static inline int64_t fake_origin_id(const struct fake_node *node)
 }
 
 struct fake_cluster {
-    pthread_mutex_t lock; /* of everything below */
+    pthread_mutex_t lock; /* protects everything below */
     char directory[64];
     char cache_handle_path[96];
     struct conf *conf;
@@ -60,14 +60,14 @@ struct fake_cluster {
     int64_t operations[FAKE_OPERATIONS_MAX][2];
     unsigned operation_count;
     struct rpc_call *silenced[64];
-    struct rpc_call *watching; /* a question for changes */
-    uint64_t watch_number;     /* of the last answer to one ... */
-    uint64_t watch_known;      /* ... and of the last that the client has dealt with */
+    struct rpc_call *watching; /* the pending WatchChanges long poll */
+    uint64_t watch_number;     /* number of the last reply to it */
+    uint64_t watch_known;      /* last number that the client acknowledged */
     struct rpc_server *masters[FAKE_MASTERS_MAX], *worker;
     uint16_t master_ports[FAKE_MASTERS_MAX];
     _Atomic uint16_t worker_port;
     unsigned master_count;
-    /* cache_handle.c */
+    /* The cache handle server, in fake_worker.c. */
     struct departures *departures;
     int cache_handle_fd;
     pthread_t cache_handle_thread;
@@ -76,24 +76,24 @@ struct fake_cluster {
     unsigned cache_handle_conn_count;
 };
 
-/* Under the lock. */
+/* The caller holds the lock. */
 struct fake_node *fake_find(struct fake_cluster *cluster, const char *path);
 struct fake_node *fake_find_id(struct fake_cluster *cluster, int64_t id);
-/* A worker has written the file to the UFS. Takes the lock. */
+/* Complete a file that a worker has written to the UFS. Takes the lock. */
 void fake_complete(struct fake_cluster *cluster, int64_t id, uint64_t length);
 void fake_cache_path(const struct fake_cluster *cluster, int64_t id, char *out, size_t bytes);
 void fake_ufs_path(const struct fake_cluster *cluster, const char *path, char *out, size_t bytes);
-/* Copy a range (pages around it) from the UFS into the cache file. */
+/* Copy the pages that cover a range from the UFS into the cache file. */
 bool fake_fetch(struct fake_cluster *cluster, struct fake_node *node, uint64_t offset,
                 uint64_t length);
-/* What is cached of it is gone; who has it open keeps it. */
+/* Drop the file from the cache. Open descriptors stay valid. */
 void fake_uncache(struct fake_cluster *cluster, struct fake_node *node);
-/* True when one more of a counted trouble is due. */
+/* Decrement a fault counter. Return true if it was positive, so that the fault applies. */
 bool fake_take(_Atomic unsigned *count);
 
 struct fake_node *fake_new_node(struct fake_cluster *cluster, const char *path, bool folder);
 
-/* --- Of the master's methods --- */
+/* --- Helpers for the master's RPC handlers --- */
 
 #define BEGIN(Type, type)                                                                          \
     struct fake_cluster *cluster = service;                                                        \
@@ -108,14 +108,14 @@ struct fake_node *fake_new_node(struct fake_cluster *cluster, const char *path, 
         return;                                                                                    \
     }                                                                                              \
     (void)pthread_mutex_lock(&cluster->lock);
-/* True when the call was dealt with by a trouble. */
+/* Return true if an injected fault consumed the call. */
 bool fake_troubled(struct fake_cluster *cluster, struct rpc_call *call);
-/* Under the lock, which is given up. */
+/* The caller holds the lock. Both functions release it. */
 void fake_answer(struct fake_cluster *cluster, struct rpc_call *call,
                  const ProtobufCMessage *reply);
 void fake_fail(struct fake_cluster *cluster, struct rpc_call *call, enum alx_code code,
                const char *path);
-/* Under the lock: was the operation done before? */
+/* Return true if operation @id was seen before. The caller holds the lock. */
 bool fake_is_repeated(struct fake_cluster *cluster, const Alluxio__Grpc__File__FsOpPId *id);
 Alluxio__Grpc__File__FileInfo *fake_make_info(struct fake_cluster *cluster,
                                               const struct fake_node *node, struct arena *arena);

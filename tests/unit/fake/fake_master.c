@@ -16,7 +16,7 @@
 #define FS "/alluxio.grpc.file.FileSystemMasterClientService/"
 #define POSIX "/alluxd.posix.PosixService/"
 
-static void keep_silent(struct fake_cluster *cluster, struct rpc_call *call)
+static void hold_call(struct fake_cluster *cluster, struct rpc_call *call)
 {
     (void)pthread_mutex_lock(&cluster->lock);
     for (size_t i = 0; i < sizeof(cluster->silenced) / sizeof(cluster->silenced[0]); i++) {
@@ -30,7 +30,7 @@ static void keep_silent(struct fake_cluster *cluster, struct rpc_call *call)
 
 void fake_cluster_answer_silent(struct fake_cluster *cluster)
 {
-    /* The answers of all changes are empty. */
+    /* The replies to all changes are empty, so any reply type will do. */
     Alluxio__Grpc__File__CreateDirectoryPResponse reply =
         ALLUXIO__GRPC__FILE__CREATE_DIRECTORY_PRESPONSE__INIT;
 
@@ -44,7 +44,6 @@ void fake_cluster_answer_silent(struct fake_cluster *cluster)
     (void)pthread_mutex_unlock(&cluster->lock);
 }
 
-/* True when the call was dealt with by a trouble. */
 bool fake_troubled(struct fake_cluster *cluster, struct rpc_call *call)
 {
     struct alx_error err;
@@ -58,7 +57,7 @@ bool fake_troubled(struct fake_cluster *cluster, struct rpc_call *call)
         return true;
     }
     if (fake_take(&cluster->trouble.master_silent)) {
-        keep_silent(cluster, call);
+        hold_call(cluster, call);
         return true;
     }
     return false;
@@ -95,7 +94,6 @@ void fake_fail(struct fake_cluster *cluster, struct rpc_call *call, enum alx_cod
     rpc_call_fail(call, &err);
 }
 
-/* Under the lock, which is given up. */
 void fake_answer(struct fake_cluster *cluster, struct rpc_call *call, const ProtobufCMessage *reply)
 {
     (void)pthread_mutex_unlock(&cluster->lock);
@@ -109,7 +107,6 @@ void fake_answer(struct fake_cluster *cluster, struct rpc_call *call, const Prot
     rpc_call_reply(call, reply);
 }
 
-/* Under the lock: was the operation done before? */
 bool fake_is_repeated(struct fake_cluster *cluster, const Alluxio__Grpc__File__FsOpPId *id)
 {
     if (id == NULL) {
@@ -251,10 +248,10 @@ Alluxio__Grpc__File__FileInfo *fake_make_info(struct fake_cluster *cluster,
 
 /* --- Reading the namespace --- */
 
-static void forget(struct fake_node *node);
+static void free_node(struct fake_node *node);
 
-/* Under the lock, which it leaves for a moment. */
-static struct fake_node *compare(struct fake_cluster *cluster, const char *path)
+/* Sync @path with the UFS. The caller holds the lock, which may be dropped temporarily. */
+static struct fake_node *sync_with_ufs(struct fake_cluster *cluster, const char *path)
 {
     void (*meanwhile)(void) = atomic_exchange(&cluster->trouble.before_comparing, NULL);
     char ufs[PATH_BUFFER_BYTES];
@@ -271,7 +268,7 @@ static struct fake_node *compare(struct fake_cluster *cluster, const char *path)
     }
     fake_ufs_path(cluster, path, ufs, sizeof(ufs));
     if (access(ufs, F_OK) != 0) {
-        forget(node);
+        free_node(node);
         return NULL;
     }
     if (node->ufs_length != node->length) {
@@ -287,10 +284,10 @@ static void get_status(void *service, struct rpc_call *call, struct rpc_bytes by
     Alluxio__Grpc__File__GetStatusPResponse reply = ALLUXIO__GRPC__FILE__GET_STATUS_PRESPONSE__INIT;
     BEGIN(Alluxio__Grpc__File__GetStatusPRequest,
           alluxio__grpc__file__get_status_prequest__descriptor)
-    bool compares = request->options != NULL && request->options->commonoptions != NULL &&
-                    request->options->commonoptions->syncintervalms == 0;
+    bool syncs = request->options != NULL && request->options->commonoptions != NULL &&
+                 request->options->commonoptions->syncintervalms == 0;
     struct fake_node *node =
-        compares ? compare(cluster, request->path) : fake_find(cluster, request->path);
+        syncs ? sync_with_ufs(cluster, request->path) : fake_find(cluster, request->path);
 
     if (node == NULL) {
         fake_fail(cluster, call, ALX_NOT_FOUND, request->path);
@@ -316,7 +313,7 @@ static void get_file_path(void *service, struct rpc_call *call, struct rpc_bytes
     fake_answer(cluster, call, &reply.base);
 }
 
-/* Grants everything that exists. */
+/* Grant access to every path that exists. */
 static void check_access(void *service, struct rpc_call *call, struct rpc_bytes bytes)
 {
     Alluxio__Grpc__File__CheckAccessPResponse reply =
@@ -336,7 +333,8 @@ static int compare_nodes(const void *a, const void *b)
     return strcmp((*(struct fake_node *const *)a)->path, (*(struct fake_node *const *)b)->path);
 }
 
-/* Children in order of name (of all levels when @recursive), after @after; at most @max. */
+/* List up to @max children that follow @after, sorted by name. @recursive includes all
+ * descendants. */
 static size_t list_children(struct fake_cluster *cluster, const char *path, bool recursive,
                             const char *after, size_t max, struct fake_node **out, bool *out_more)
 {
@@ -371,10 +369,10 @@ static size_t list_children(struct fake_cluster *cluster, const char *path, bool
     return given;
 }
 
-/* Under the lock, which is given up. @node may be NULL. */
-static void answer_partial(struct fake_cluster *cluster, struct rpc_call *call,
-                           struct fake_node *node, const char *asked,
-                           const Alluxio__Grpc__File__ListStatusPartialPOptions *options)
+/* The caller holds the lock, and this releases it. @node may be NULL. */
+static void reply_partial(struct fake_cluster *cluster, struct rpc_call *call,
+                          struct fake_node *node, const char *requested,
+                          const Alluxio__Grpc__File__ListStatusPartialPOptions *options)
 {
     Alluxio__Grpc__File__ListStatusPartialPResponse reply =
         ALLUXIO__GRPC__FILE__LIST_STATUS_PARTIAL_PRESPONSE__INIT;
@@ -384,7 +382,7 @@ static void answer_partial(struct fake_cluster *cluster, struct rpc_call *call,
     bool more = false;
 
     if (node == NULL) {
-        fake_fail(cluster, call, ALX_NOT_FOUND, asked);
+        fake_fail(cluster, call, ALX_NOT_FOUND, requested);
         return;
     }
     if (options->offset_type_case ==
@@ -411,15 +409,15 @@ static void list_partial(void *service, struct rpc_call *call, struct rpc_bytes 
 {
     BEGIN(Alluxio__Grpc__File__ListStatusPartialPRequest,
           alluxio__grpc__file__list_status_partial_prequest__descriptor)
-    answer_partial(cluster, call, fake_find(cluster, request->path), request->path,
-                   request->options);
+    reply_partial(cluster, call, fake_find(cluster, request->path), request->path,
+                  request->options);
 }
 
 static void list_directory(void *service, struct rpc_call *call, struct rpc_bytes bytes)
 {
     BEGIN(Alluxd__Posix__ListDirectoryPRequest, alluxd__posix__list_directory_prequest__descriptor)
-    answer_partial(cluster, call, fake_find_id(cluster, request->directory_id), "the directory",
-                   request->options);
+    reply_partial(cluster, call, fake_find_id(cluster, request->directory_id), "the directory",
+                  request->options);
 }
 
 static void list_message(void *service, struct rpc_call *call, struct rpc_bytes bytes)
@@ -440,7 +438,7 @@ static void list_message(void *service, struct rpc_call *call, struct rpc_bytes 
     found = calloc(FAKE_NODES_MAX, sizeof(*found));
     count = list_children(cluster, request->path, request->options->recursive, NULL, FAKE_NODES_MAX,
                           found, &more);
-    for (size_t i = 0; i < count; i++) { /* in two messages: order is kept over them */
+    for (size_t i = 0; i < count; i++) { /* one message per entry, in order */
         Alluxio__Grpc__File__FileInfo *info =
             fake_make_info(cluster, found[i], rpc_call_arena(call));
 
@@ -459,7 +457,7 @@ static void list_start(void *service, struct rpc_call *call)
     (void)call;
 }
 
-/* --- Changing it --- */
+/* --- Changing the namespace --- */
 
 static void create(void *service, struct rpc_call *call, struct rpc_bytes bytes, bool rewrite)
 {
@@ -601,7 +599,7 @@ static void create_directory(void *service, struct rpc_call *call, struct rpc_by
     fake_answer(cluster, call, &reply.base);
 }
 
-static void forget(struct fake_node *node)
+static void free_node(struct fake_node *node)
 {
     if (node->pages_fd >= 0) {
         (void)close(node->pages_fd);
@@ -634,14 +632,14 @@ static void remove_path(void *service, struct rpc_call *call, struct rpc_bytes b
         for (unsigned i = 0; i < cluster->node_count; i++) {
             if (cluster->nodes[i].path != NULL &&
                 path_has_prefix(cluster->nodes[i].path, request->path)) {
-                forget(&cluster->nodes[i]);
+                free_node(&cluster->nodes[i]);
             }
         }
     }
     fake_answer(cluster, call, &reply.base);
 }
 
-/* Under the lock. @existing_id, @grows: as in RenameReplacePRequest. */
+/* The caller holds the lock. @existing_id and @grows are as in RenameReplacePRequest. */
 static enum alx_code rename_nodes(struct fake_cluster *cluster, const char *from, const char *to,
                                   bool replace, int64_t existing_id, bool grows)
 {
@@ -666,7 +664,7 @@ static enum alx_code rename_nodes(struct fake_cluster *cluster, const char *from
         return ALX_FAILED_PRECONDITION;
     }
     if (old != NULL) {
-        forget(old);
+        free_node(old);
     }
     for (unsigned i = 0; i < cluster->node_count; i++) {
         char path[PATH_BUFFER_BYTES];
@@ -678,7 +676,7 @@ static enum alx_code rename_nodes(struct fake_cluster *cluster, const char *from
         (void)snprintf(path, sizeof(path), "%s%s", to, node->path + from_bytes);
         fake_ufs_path(cluster, node->path, old_ufs, sizeof(old_ufs));
         fake_ufs_path(cluster, path, new_ufs, sizeof(new_ufs));
-        (void)rename(old_ufs, new_ufs); /* not there for what is not persisted */
+        (void)rename(old_ufs, new_ufs); /* fails for unpersisted files */
         free(node->path);
         node->path = strdup(path);
     }
@@ -812,7 +810,7 @@ static void get_version(void *service, struct rpc_call *call, struct rpc_bytes b
 
     (void)bytes;
     if (atomic_load(&cluster->trouble.master_stopped)) {
-        keep_silent(cluster, call);
+        hold_call(cluster, call);
         return;
     }
     reply.has_version = true;
@@ -866,7 +864,7 @@ static void get_workers(void *service, struct rpc_call *call, struct rpc_bytes b
 
     (void)bytes;
     if (fake_take(&cluster->trouble.list_silent)) {
-        keep_silent(cluster, call);
+        hold_call(cluster, call);
         return;
     }
     worker.has_id = true;
@@ -900,7 +898,8 @@ static void get_block_info(void *service, struct rpc_call *call, struct rpc_byte
     reply.blockinfo = fake_make_info(cluster, node, rpc_call_arena(call))
                           ->fileblockinfos[id_sequence((uint64_t)request->blockid)]
                           ->blockinfo;
-    reply.has_reportedms = !atomic_load(&cluster->trouble.worker_awaited); /* it tells at once */
+    /* the block locations are final */
+    reply.has_reportedms = !atomic_load(&cluster->trouble.worker_awaited);
     fake_answer(cluster, call, &reply.base);
 }
 

@@ -1,5 +1,5 @@
-/* What our own contract adds to Alluxio's (posix.proto), as far as the client uses it. There is one
- * client, so any directory may be lent. */
+/* The Alluxd extensions to Alluxio's protocol (posix.proto), as far as the client uses them. There
+ * is only one client, so any directory may be delegated. */
 #include <stdatomic.h>
 #include <string.h>
 
@@ -8,17 +8,18 @@
 #include "common/base/times.h"
 #include "fake_internal.h"
 
-#define LENT_MS 200u
+#define DELEGATION_MS 200u
 #define WATCHED_MS 3600000u
 
-/* In the call's arena. */
-struct loan {
+/* A granted delegation, allocated in the call's arena. */
+struct grant {
     Alluxd__Posix__Delegation delegation;
     Alluxd__Posix__Containers containers;
     uint64_t names[];
 };
 
-static size_t tell_names(const struct fake_cluster *cluster, const char *directory, uint64_t *out)
+static size_t hash_child_names(const struct fake_cluster *cluster, const char *directory,
+                               uint64_t *out)
 {
     char parent[PATH_BUFFER_BYTES];
     size_t count = 0;
@@ -36,43 +37,44 @@ static size_t tell_names(const struct fake_cluster *cluster, const char *directo
     return count;
 }
 
-/* Under the lock. NULL: not lent. */
-static struct loan *lend(struct fake_cluster *cluster, const char *directory,
-                         const Alluxd__Posix__DelegationRequest *wanted, struct rpc_call *call)
+/* Delegate @directory to the client, or return NULL. The caller holds the lock. */
+static struct grant *delegate_directory(struct fake_cluster *cluster, const char *directory,
+                                        const Alluxd__Posix__DelegationRequest *wanted,
+                                        struct rpc_call *call)
 {
     const struct fake_node *node = fake_find(cluster, directory);
     unsigned ms = atomic_load(&cluster->trouble.lent_ms);
-    struct loan *loan;
+    struct grant *grant;
 
     if (wanted == NULL || node == NULL || atomic_load(&cluster->trouble.lends_nothing)) {
         return NULL;
     }
-    loan = arena_alloc(rpc_call_arena(call),
-                       sizeof(*loan) + cluster->node_count * sizeof(loan->names[0]));
-    if (loan == NULL) {
+    grant = arena_alloc(rpc_call_arena(call),
+                        sizeof(*grant) + cluster->node_count * sizeof(grant->names[0]));
+    if (grant == NULL) {
         return NULL;
     }
-    loan->delegation = (Alluxd__Posix__Delegation)ALLUXD__POSIX__DELEGATION__INIT;
-    loan->containers = (Alluxd__Posix__Containers)ALLUXD__POSIX__CONTAINERS__INIT;
-    loan->delegation.has_ms = loan->delegation.has_directory_id = true;
-    loan->delegation.ms = ms == 0 ? LENT_MS : ms;
-    loan->delegation.directory_id = node->id;
-    loan->delegation.owner = loan->delegation.group = (char *)(uintptr_t) "root";
-    loan->delegation.has_names_told = true;
-    loan->delegation.names_told = !wanted->knows_names;
+    grant->delegation = (Alluxd__Posix__Delegation)ALLUXD__POSIX__DELEGATION__INIT;
+    grant->containers = (Alluxd__Posix__Containers)ALLUXD__POSIX__CONTAINERS__INIT;
+    grant->delegation.has_ms = grant->delegation.has_directory_id = true;
+    grant->delegation.ms = ms == 0 ? DELEGATION_MS : ms;
+    grant->delegation.directory_id = node->id;
+    grant->delegation.owner = grant->delegation.group = (char *)(uintptr_t) "root";
+    grant->delegation.has_names_told = true;
+    grant->delegation.names_told = !wanted->knows_names;
     if (!wanted->knows_names) {
-        loan->delegation.names = loan->names;
-        loan->delegation.n_names = tell_names(cluster, directory, loan->names);
+        grant->delegation.names = grant->names;
+        grant->delegation.n_names = hash_child_names(cluster, directory, grant->names);
     }
-    loan->containers.has_first = loan->containers.has_count = wanted->containers > 0;
-    loan->containers.first = (int64_t)cluster->next_container;
-    loan->containers.count = wanted->containers;
+    grant->containers.has_first = grant->containers.has_count = wanted->containers > 0;
+    grant->containers.first = (int64_t)cluster->next_container;
+    grant->containers.count = wanted->containers;
     cluster->next_container += wanted->containers;
-    return loan;
+    return grant;
 }
 
-static bool complete(struct fake_cluster *cluster, struct fake_node *node,
-                     const Alluxd__Posix__CommitFilePRequest *commit)
+static bool complete_node(struct fake_cluster *cluster, struct fake_node *node,
+                          const Alluxd__Posix__CommitFilePRequest *commit)
 {
     cluster->counts.commits++;
     if (commit->length > 0 && commit->worker_id != FAKE_WORKER_ID) {
@@ -92,18 +94,18 @@ void fake_commit_file(void *service, struct rpc_call *call, struct rpc_bytes byt
     BEGIN(Alluxd__Posix__CommitFilePRequest, alluxd__posix__commit_file_prequest__descriptor)
     struct fake_node *node = fake_find_id(cluster, request->file_id);
     char directory[PATH_BUFFER_BYTES];
-    struct loan *loan;
+    struct grant *grant;
 
-    if (node == NULL ||
-        (!fake_is_repeated(cluster, request->operation_id) && !complete(cluster, node, request))) {
+    if (node == NULL || (!fake_is_repeated(cluster, request->operation_id) &&
+                         !complete_node(cluster, node, request))) {
         fake_fail(cluster, call, ALX_NOT_FOUND, "the file or worker of a commit");
         return;
     }
     path_parent(node->path, directory);
-    loan = lend(cluster, directory, request->delegation, call);
+    grant = delegate_directory(cluster, directory, request->delegation, call);
     reply.file_info = fake_make_info(cluster, node, rpc_call_arena(call));
-    reply.delegation = loan == NULL ? NULL : &loan->delegation;
-    reply.containers = loan == NULL ? NULL : &loan->containers;
+    reply.delegation = grant == NULL ? NULL : &grant->delegation;
+    reply.containers = grant == NULL ? NULL : &grant->containers;
     fake_answer(cluster, call, &reply.base);
 }
 
@@ -114,7 +116,7 @@ void fake_make_file(void *service, struct rpc_call *call, struct rpc_bytes bytes
     const struct fake_node *directory = fake_find_id(cluster, request->directory_id);
     char path[PATH_BUFFER_BYTES];
     struct fake_node *node;
-    struct loan *loan;
+    struct grant *grant;
 
     if (directory == NULL || !path_join(directory->path, request->name, path)) {
         fake_fail(cluster, call, ALX_NOT_FOUND, request->name);
@@ -132,14 +134,14 @@ void fake_make_file(void *service, struct rpc_call *call, struct rpc_bytes bytes
         node->mode = (uint32_t)((request->options->mode->ownerbits - 1) << 6 |
                                 (request->options->mode->groupbits - 1) << 3 |
                                 (request->options->mode->otherbits - 1));
-        if (request->commit != NULL && !complete(cluster, node, request->commit)) {
+        if (request->commit != NULL && !complete_node(cluster, node, request->commit)) {
             fake_fail(cluster, call, ALX_NOT_FOUND, "the worker of a commit");
             return;
         }
     }
-    loan = lend(cluster, directory->path, request->delegation, call);
-    reply.delegation = loan == NULL ? NULL : &loan->delegation;
-    reply.containers = loan == NULL ? NULL : &loan->containers;
+    grant = delegate_directory(cluster, directory->path, request->delegation, call);
+    reply.delegation = grant == NULL ? NULL : &grant->delegation;
+    reply.containers = grant == NULL ? NULL : &grant->containers;
     fake_answer(cluster, call, &reply.base);
 }
 
@@ -149,7 +151,7 @@ void fake_make_directory(void *service, struct rpc_call *call, struct rpc_bytes 
     BEGIN(Alluxd__Posix__MakeDirectoryPRequest, alluxd__posix__make_directory_prequest__descriptor)
     struct fake_node *node = fake_find(cluster, request->path);
     char parent[PATH_BUFFER_BYTES];
-    struct loan *loan;
+    struct grant *grant;
 
     if (!fake_is_repeated(cluster, request->options->commonoptions->operationid)) {
         path_parent(request->path, parent);
@@ -160,14 +162,15 @@ void fake_make_directory(void *service, struct rpc_call *call, struct rpc_bytes 
         }
         node = fake_new_node(cluster, request->path, true);
     }
-    loan = lend(cluster, request->path, request->delegation, call);
+    grant = delegate_directory(cluster, request->path, request->delegation, call);
     reply.file_info = fake_make_info(cluster, node, rpc_call_arena(call));
-    reply.delegation = loan == NULL ? NULL : &loan->delegation;
-    reply.containers = loan == NULL ? NULL : &loan->containers;
+    reply.delegation = grant == NULL ? NULL : &grant->delegation;
+    reply.containers = grant == NULL ? NULL : &grant->containers;
     fake_answer(cluster, call, &reply.base);
 }
 
-/* The call that was held, if it is @call or @call is NULL; nobody else answers it then. */
+/* Abort the pending long poll if it is @call or @call is NULL. It is detached under the lock, so no
+ * other thread replies to it. */
 static void end_watching(struct fake_cluster *cluster, struct rpc_call *call)
 {
     struct rpc_call *held;
@@ -181,8 +184,8 @@ static void end_watching(struct fake_cluster *cluster, struct rpc_call *call)
     }
 }
 
-static void answer_watching(const struct fake_cluster *cluster, struct rpc_call *call,
-                            Alluxd__Posix__WatchedChange *change)
+static void reply_to_watch(const struct fake_cluster *cluster, struct rpc_call *call,
+                           Alluxd__Posix__WatchedChange *change)
 {
     Alluxd__Posix__WatchChangesPResponse reply = ALLUXD__POSIX__WATCH_CHANGES_PRESPONSE__INIT;
 
@@ -197,12 +200,12 @@ static void answer_watching(const struct fake_cluster *cluster, struct rpc_call 
 
 void fake_cluster_await_watcher(struct fake_cluster *cluster)
 {
-    bool heard = false;
+    bool acknowledged = false;
 
-    for (unsigned i = 0; !heard && i < 60000; i++) {
+    for (unsigned i = 0; !acknowledged && i < 60000; i++) {
         (void)nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
         (void)pthread_mutex_lock(&cluster->lock);
-        heard = cluster->watch_known != 0;
+        acknowledged = cluster->watch_known != 0;
         (void)pthread_mutex_unlock(&cluster->lock);
     }
 }
@@ -212,7 +215,7 @@ void fake_cluster_tell_rewritten(struct fake_cluster *cluster, const char *path)
     const struct timespec pause = {.tv_nsec = 5000000};
     Alluxd__Posix__WatchedChange change = ALLUXD__POSIX__WATCHED_CHANGE__INIT;
     struct rpc_call *held;
-    bool told = false;
+    bool acknowledged = false;
 
     change.path = (char *)(uintptr_t)path;
     change.has_file_id = change.has_renamed = change.renamed = true;
@@ -220,21 +223,21 @@ void fake_cluster_tell_rewritten(struct fake_cluster *cluster, const char *path)
     change.file_id = fake_find(cluster, path)->origin_id;
     cluster->watch_number++;
     (void)pthread_mutex_unlock(&cluster->lock);
-    while (!told) { /* the client may have given up the question that is answered */
+    while (!acknowledged) { /* the client may have cancelled the poll that got the reply */
         (void)pthread_mutex_lock(&cluster->lock);
-        told = cluster->watch_known == cluster->watch_number;
-        held = told ? NULL : cluster->watching;
-        cluster->watching = told ? cluster->watching : NULL;
+        acknowledged = cluster->watch_known == cluster->watch_number;
+        held = acknowledged ? NULL : cluster->watching;
+        cluster->watching = acknowledged ? cluster->watching : NULL;
         (void)pthread_mutex_unlock(&cluster->lock);
         if (held != NULL) {
-            answer_watching(cluster, held, &change);
+            reply_to_watch(cluster, held, &change);
         }
         (void)nanosleep(&pause, NULL);
     }
 }
 
-/* There is one client: what it remembers stays true, and its second question is only answered by
- * fake_cluster_tell_rewritten(). */
+/* There is only one client, so its cache stays valid. Only fake_cluster_tell_rewritten() replies to
+ * the polls after the first. */
 void fake_watch_changes(void *service, struct rpc_call *call, struct rpc_bytes bytes)
 {
     struct fake_cluster *cluster = service;
@@ -258,7 +261,7 @@ void fake_watch_changes(void *service, struct rpc_call *call, struct rpc_bytes b
     (void)pthread_mutex_lock(&cluster->lock);
     cluster->watch_number = cluster->watch_number == 0 ? 1 : cluster->watch_number;
     (void)pthread_mutex_unlock(&cluster->lock);
-    answer_watching(cluster, call, NULL);
+    reply_to_watch(cluster, call, NULL);
 }
 
 void fake_watch_on_cancel(void *service, struct rpc_call *call)

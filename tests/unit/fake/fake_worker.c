@@ -1,4 +1,4 @@
-/* The fake worker: block streams, and leases on a thread per connection. */
+/* The fake worker: block streams, and a cache handle server with one thread per connection. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdatomic.h>
@@ -41,7 +41,8 @@ static void fail_call(struct rpc_call *call, enum alx_code code, const char *tex
     rpc_call_fail(call, &err);
 }
 
-/* As a worker of 2.9.3: no field but the chunk's data. With @more the last chunk is longer. */
+/* Send chunks like a 2.9.3 worker, which sets only the data field. The last chunk gets @more extra
+ * bytes. */
 static void send_chunks(struct fake_cluster *cluster, struct rpc_call *call, int fd,
                         uint64_t offset, uint64_t length, size_t more)
 {
@@ -113,14 +114,14 @@ static void read_message(void *service, struct rpc_call *call, struct rpc_bytes 
         return;
     }
     if (fake_take(&cluster->trouble.reads_silent)) {
-        (void)close(fd); /* ends when it is cancelled */
+        (void)close(fd); /* the call hangs until cancelled */
         return;
     }
     if (fake_take(&cluster->trouble.reads_fail)) {
         send_chunks(cluster, call, fd, start, length / 2, 0);
         fail_call(call, ALX_UNAVAILABLE, "the fake worker gave up");
     } else if (fake_take(&cluster->trouble.reads_stall)) {
-        send_chunks(cluster, call, fd, start, length / 2, 0); /* ends when it is cancelled */
+        send_chunks(cluster, call, fd, start, length / 2, 0); /* then hang until cancelled */
     } else if (fake_take(&cluster->trouble.reads_malformed)) {
         static const uint8_t bad[] = {0x0a, 0x03, 0x0a, 0x7f, 'x'}; /* data longer than its chunk */
 
@@ -156,7 +157,8 @@ static void end_write(struct rpc_call *call)
     }
 }
 
-/* With what is to stay of the old content, if that is cached. */
+/* Start a whole-file write by copying the retained part of the old version. Return false if that
+ * version is not cached. */
 static bool begin_whole(struct fake_cluster *cluster, int fd, const Alluxd__Write__WholeFile *file)
 {
     char path[PATH_BUFFER_BYTES];
@@ -190,7 +192,7 @@ static void write_message(void *service, struct rpc_call *call, struct rpc_bytes
     uint64_t full_at;
 
     if (state != NULL && state->fd < 0) {
-        return; /* refused already: the peer has not noticed yet */
+        return; /* already rejected, but the peer has not noticed yet */
     }
     if (request->value_case == ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__VALUE_CHUNK) {
         ALX_ASSERT(state != NULL);
@@ -215,7 +217,7 @@ static void write_message(void *service, struct rpc_call *call, struct rpc_bytes
         rpc_call_send(call, &reply.base);
         return;
     }
-    if (state != NULL) { /* what is left out */
+    if (state != NULL) { /* skip ahead to the given offset */
         state->length = (uint64_t)request->command->offset - state->at;
         return;
     }
@@ -267,7 +269,7 @@ static void write_half_close(void *service, struct rpc_call *call)
 
     if (state != NULL && state->to_ufs) {
         fake_complete(cluster, state->file_id, state->length);
-    } else if (state != NULL && !state->whole) { /* else it was committed */
+    } else if (state != NULL && !state->whole) { /* whole files are committed separately */
         struct fake_node *node;
 
         (void)pthread_mutex_lock(&cluster->lock);
@@ -330,7 +332,7 @@ const struct rpc_method fake_worker_methods[] = {
     {.path = NULL},
 };
 
-/* --- Leases --- */
+/* --- Cache handles --- */
 
 struct fake_handle {
     int64_t file_id;
@@ -343,17 +345,17 @@ struct cache_handle_session {
     struct fake_handle handles[FAKE_HANDLES_MAX]; /* file_id 0: free; the index + 1 is the id */
 };
 
-struct answer {
+struct cache_reply {
     struct cache_handle_reply head;
     char text[CACHE_HANDLE_TEXT_MAX_BYTES + 1];
     int fds[CACHE_HANDLE_FDS_MAX];
     size_t fd_count;
 };
 
-static void refuse(struct answer *answer, enum alx_code code, const char *text)
+static void set_error(struct cache_reply *cache_reply, enum alx_code code, const char *text)
 {
-    answer->head.code = (uint32_t)code;
-    (void)snprintf(answer->text, sizeof(answer->text), "%s", text);
+    cache_reply->head.code = (uint32_t)code;
+    (void)snprintf(cache_reply->text, sizeof(cache_reply->text), "%s", text);
 }
 
 static uint64_t add_handle(struct cache_handle_session *session, int64_t file_id, bool writing)
@@ -368,9 +370,9 @@ static uint64_t add_handle(struct cache_handle_session *session, int64_t file_id
     abort();
 }
 
-/* Under the lock. */
-static void answer_ahead(struct fake_cluster *cluster, const struct cache_handle_request *request,
-                         struct answer *answer)
+/* The caller holds the lock. */
+static void serve_prefetch(struct fake_cluster *cluster, const struct cache_handle_request *request,
+                           struct cache_reply *cache_reply)
 {
     char files[CACHE_HANDLE_PACKET_MAX_BYTES] = "", *text = files;
     struct cache_handle_prefetch_file file;
@@ -382,23 +384,24 @@ static void answer_ahead(struct fake_cluster *cluster, const struct cache_handle
 
         cluster->counts.prefetch_files++;
         if (atomic_load(&cluster->trouble.worker_full)) {
-            refuse(answer, ALX_RESOURCE_EXHAUSTED, "no room to spare");
+            set_error(cache_reply, ALX_RESOURCE_EXHAUSTED, "no free space");
         } else if (node != NULL && node->has_ufs && node->ufs_length == file.length_bytes) {
             (void)fake_fetch(cluster, node, 0, node->length);
         }
     }
 }
 
-/* Under the lock. */
-static void answer_open_many(struct cache_handle_session *session,
-                             const struct cache_handle_request *request, struct answer *answer)
+/* The caller holds the lock. */
+static void serve_open_many(struct cache_handle_session *session,
+                            const struct cache_handle_request *request,
+                            struct cache_reply *cache_reply)
 {
     char files[CACHE_HANDLE_PACKET_MAX_BYTES] = "", *text = files, path[PATH_BUFFER_BYTES];
     struct cache_handle_prefetch_file file;
 
     memcpy(files, request + 1, request->path_bytes);
     session->cluster->counts.many_requests++;
-    for (char *at = answer->text; cache_handle_get_file(&text, &file);
+    for (char *at = cache_reply->text; cache_handle_get_file(&text, &file);
          at += 2 * CACHE_HANDLE_ID_DIGITS) {
         struct fake_node *node = fake_find_id(session->cluster, (int64_t)file.file_id);
         bool cached = node != NULL && node->cached;
@@ -408,14 +411,14 @@ static void answer_open_many(struct cache_handle_session *session,
         if (cached) {
             session->cluster->counts.cache_handle_opens++;
             fake_cache_path(session->cluster, node->id, path, sizeof(path));
-            answer->fds[answer->fd_count++] = open(path, O_RDONLY | O_CLOEXEC);
+            cache_reply->fds[cache_reply->fd_count++] = open(path, O_RDONLY | O_CLOEXEC);
         }
     }
 }
 
-/* Under the lock. */
-static void answer_open(struct cache_handle_session *session,
-                        const struct cache_handle_request *request, struct answer *answer)
+/* The caller holds the lock. */
+static void serve_open(struct cache_handle_session *session,
+                       const struct cache_handle_request *request, struct cache_reply *cache_reply)
 {
     struct fake_cluster *cluster = session->cluster;
     struct fake_node *node = fake_find_id(cluster, (int64_t)request->file_id);
@@ -424,57 +427,59 @@ static void answer_open(struct cache_handle_session *session,
     cluster->counts.cache_handle_opens++;
     cluster->counts.cache_handle_misses += node != NULL && !node->cached;
     if (fake_take(&cluster->trouble.open_expires)) {
-        refuse(answer, ALX_DEADLINE_EXCEEDED, "the UFS has not answered");
+        set_error(cache_reply, ALX_DEADLINE_EXCEEDED, "the UFS has not answered");
         return;
     }
     if (fake_take(&cluster->trouble.open_aborts) ||
         (node != NULL && node->has_ufs && node->ufs_length != request->length_bytes)) {
-        refuse(answer, ALX_ABORTED, "the UFS file is another one");
+        set_error(cache_reply, ALX_ABORTED, "the UFS file is another one");
         return;
     }
     if (node == NULL || (!node->cached && !node->has_ufs)) {
-        refuse(answer, ALX_NOT_FOUND, "not cached");
+        set_error(cache_reply, ALX_NOT_FOUND, "not cached");
         return;
     }
     if (!node->cached && atomic_load(&cluster->trouble.worker_full)) {
-        refuse(answer, ALX_NOT_FOUND, "no room to cache it");
+        set_error(cache_reply, ALX_NOT_FOUND, "no space to cache it");
         return;
     }
     if (!node->cached && !fake_fetch(cluster, node, 0, 0)) {
-        refuse(answer, ALX_NOT_FOUND, "no such UFS file");
+        set_error(cache_reply, ALX_NOT_FOUND, "no such UFS file");
         return;
     }
     fake_cache_path(cluster, node->id, path, sizeof(path));
-    answer->fds[answer->fd_count++] = open(path, O_RDONLY | O_CLOEXEC);
-    ALX_ASSERT(answer->fds[0] >= 0);
+    cache_reply->fds[cache_reply->fd_count++] = open(path, O_RDONLY | O_CLOEXEC);
+    ALX_ASSERT(cache_reply->fds[0] >= 0);
     if (node->cached) {
-        answer->head.flags = CACHE_HANDLE_COMPLETE;
+        cache_reply->head.flags = CACHE_HANDLE_COMPLETE;
     } else {
-        answer->fds[answer->fd_count++] = dup(node->pages_fd);
-        answer->head.page_bytes = FAKE_PAGE_BYTES;
+        cache_reply->fds[cache_reply->fd_count++] = dup(node->pages_fd);
+        cache_reply->head.page_bytes = FAKE_PAGE_BYTES;
     }
-    answer->head.cache_handle_id = add_handle(session, node->id, false);
+    cache_reply->head.cache_handle_id = add_handle(session, node->id, false);
 }
 
-static void answer_create(struct cache_handle_session *session,
-                          const struct cache_handle_request *request, struct answer *answer)
+static void serve_create(struct cache_handle_session *session,
+                         const struct cache_handle_request *request,
+                         struct cache_reply *cache_reply)
 {
     struct fake_cluster *cluster = session->cluster;
     char path[PATH_BUFFER_BYTES];
 
     if (atomic_load(&cluster->trouble.worker_full)) {
-        refuse(answer, ALX_RESOURCE_EXHAUSTED, "the fake worker is full");
+        set_error(cache_reply, ALX_RESOURCE_EXHAUSTED, "the fake worker is full");
         return;
     }
     fake_cache_path(cluster, (int64_t)request->file_id, path, sizeof(path));
-    answer->fds[0] = open(path, O_CREAT | O_TRUNC | O_RDWR | O_CLOEXEC, 0644);
-    ALX_ASSERT(answer->fds[0] >= 0);
-    answer->fd_count = 1;
-    answer->head.cache_handle_id = add_handle(session, (int64_t)request->file_id, true);
+    cache_reply->fds[0] = open(path, O_CREAT | O_TRUNC | O_RDWR | O_CLOEXEC, 0644);
+    ALX_ASSERT(cache_reply->fds[0] >= 0);
+    cache_reply->fd_count = 1;
+    cache_reply->head.cache_handle_id = add_handle(session, (int64_t)request->file_id, true);
 }
 
-static void answer_commit(struct cache_handle_session *session,
-                          const struct cache_handle_request *request, struct answer *answer)
+static void serve_commit(struct cache_handle_session *session,
+                         const struct cache_handle_request *request,
+                         struct cache_reply *cache_reply)
 {
     struct fake_cluster *cluster = session->cluster;
     struct fake_handle *handle = &session->handles[request->cache_handle_id - 1];
@@ -482,20 +487,20 @@ static void answer_commit(struct cache_handle_session *session,
     struct stat status;
 
     if (request->continued_id != 0) {
-        refuse(answer, ALX_FAILED_PRECONDITION, "the fake worker continues no file");
+        set_error(cache_reply, ALX_FAILED_PRECONDITION, "the fake worker continues no file");
         return;
     }
     fake_cache_path(cluster, handle->file_id, path, sizeof(path));
     if (fake_take(&cluster->trouble.commits_fail)) {
-        refuse(answer, ALX_INTERNAL, "the fake worker does not want it");
+        set_error(cache_reply, ALX_INTERNAL, "the fake worker does not want it");
         return;
     }
     if (stat(path, &status) != 0 || (uint64_t)status.st_size < request->length_bytes) {
-        refuse(answer, ALX_DATA_LOSS, "the file is shorter");
+        set_error(cache_reply, ALX_DATA_LOSS, "the file is shorter");
         return;
     }
     handle->writing = false;
-    (void)snprintf(answer->text, sizeof(answer->text), "%d MEM MEM", own_id(cluster));
+    (void)snprintf(cache_reply->text, sizeof(cache_reply->text), "%d MEM MEM", own_id(cluster));
 }
 
 static void close_handle(struct cache_handle_session *session, uint64_t id)
@@ -513,8 +518,9 @@ static void close_handle(struct cache_handle_session *session, uint64_t id)
     }
 }
 
-static void answer_request(struct cache_handle_session *session,
-                           const struct cache_handle_request *request, struct answer *answer)
+static void serve_request(struct cache_handle_session *session,
+                          const struct cache_handle_request *request,
+                          struct cache_reply *cache_reply)
 {
     struct fake_cluster *cluster = session->cluster;
     struct fake_node *node;
@@ -533,26 +539,26 @@ static void answer_request(struct cache_handle_session *session,
     (void)pthread_mutex_lock(&cluster->lock);
     switch ((enum cache_handle_op)request->op) {
     case CACHE_HANDLE_OPEN:
-        answer_open(session, request, answer);
+        serve_open(session, request, cache_reply);
         break;
     case CACHE_HANDLE_FETCH:
         cluster->counts.cache_handle_fetches++;
         node = fake_find_id(cluster, session->handles[request->cache_handle_id - 1].file_id);
         if (atomic_load(&cluster->trouble.worker_full)) {
-            refuse(answer, ALX_RESOURCE_EXHAUSTED, "the fake worker is full");
+            set_error(cache_reply, ALX_RESOURCE_EXHAUSTED, "the fake worker is full");
         } else if (node == NULL ||
                    !fake_fetch(cluster, node, request->offset_bytes, request->length_bytes)) {
-            refuse(answer, ALX_NOT_FOUND, "no such UFS file");
+            set_error(cache_reply, ALX_NOT_FOUND, "no such UFS file");
         } else if (node->cached) {
-            answer->head.flags = CACHE_HANDLE_COMPLETE;
+            cache_reply->head.flags = CACHE_HANDLE_COMPLETE;
         }
         break;
     case CACHE_HANDLE_CREATE:
-        answer_create(session, request, answer);
+        serve_create(session, request, cache_reply);
         break;
     case CACHE_HANDLE_COMMIT:
         cluster->counts.synced += (request->flags & CACHE_HANDLE_SYNC) != 0;
-        answer_commit(session, request, answer);
+        serve_commit(session, request, cache_reply);
         break;
     case CACHE_HANDLE_CLOSE:
         close_handle(session, request->cache_handle_id);
@@ -565,32 +571,32 @@ static void answer_request(struct cache_handle_session *session,
         break;
     case CACHE_HANDLE_RESERVE:
         if (atomic_load(&cluster->trouble.worker_full)) {
-            refuse(answer, ALX_RESOURCE_EXHAUSTED, "the fake worker is full");
+            set_error(cache_reply, ALX_RESOURCE_EXHAUSTED, "the fake worker is full");
         }
         break;
     case CACHE_HANDLE_DEPARTURES:
-        answer->fds[0] = dup(departures_fd(cluster->departures));
-        answer->fd_count = 1;
+        cache_reply->fds[0] = dup(departures_fd(cluster->departures));
+        cache_reply->fd_count = 1;
         break;
     case CACHE_HANDLE_READ_AGAIN:
         if (atomic_load(&cluster->trouble.worker_old)) {
             cluster->counts.unknown_requests++;
-            refuse(answer, ALX_FAILED_PRECONDITION, "this lease is not held here");
+            set_error(cache_reply, ALX_FAILED_PRECONDITION, "this lease is not held here");
         } else {
             cluster->counts.read_again += request->path_bytes / CACHE_HANDLE_ID_DIGITS;
-            answer->head.flags =
+            cache_reply->head.flags =
                 atomic_load(&cluster->trouble.worker_broken) ? CACHE_HANDLE_BROKEN : 0;
         }
         break;
     case CACHE_HANDLE_PREFETCH:
-        answer_ahead(cluster, request, answer);
+        serve_prefetch(cluster, request, cache_reply);
         break;
     case CACHE_HANDLE_OPEN_MANY:
-        answer_open_many(session, request, answer);
+        serve_open_many(session, request, cache_reply);
         break;
-    case CACHE_HANDLE_KEEP: /* nobody dies here */
+    case CACHE_HANDLE_KEEP: /* a no-op: clients do not crash here */
         if (atomic_load(&cluster->trouble.worker_old)) {
-            refuse(answer, ALX_UNIMPLEMENTED, "an unknown request");
+            set_error(cache_reply, ALX_UNIMPLEMENTED, "an unknown request");
         }
         break;
     }
@@ -607,7 +613,7 @@ static void *serve_session(void *arg)
             struct cache_handle_request head;
             char bytes[CACHE_HANDLE_PACKET_MAX_BYTES];
         } packet;
-        struct answer answer = {.head = {.magic = CACHE_HANDLE_MAGIC}};
+        struct cache_reply cache_reply = {.head = {.magic = CACHE_HANDLE_MAGIC}};
         int fds[CACHE_HANDLE_FDS_MAX];
         size_t bytes = 0, fd_count = 0;
 
@@ -617,19 +623,20 @@ static void *serve_session(void *arg)
             memchr(packet.bytes + sizeof(packet.head), '\0', bytes - sizeof(packet.head)) != NULL) {
             break;
         }
-        answer_request(session, &packet.head, &answer);
-        answer.head.fd_count = (uint32_t)answer.fd_count;
-        answer.head.message_bytes = (uint32_t)strlen(answer.text);
-        char reply[sizeof(answer.head) + sizeof(answer.text)];
+        serve_request(session, &packet.head, &cache_reply);
+        cache_reply.head.fd_count = (uint32_t)cache_reply.fd_count;
+        cache_reply.head.message_bytes = (uint32_t)strlen(cache_reply.text);
+        char reply[sizeof(cache_reply.head) + sizeof(cache_reply.text)];
 
-        memcpy(reply, &answer.head, sizeof(answer.head));
-        memcpy(reply + sizeof(answer.head), answer.text, strlen(answer.text));
-        if (cache_handle_send(session->fd, reply, sizeof(answer.head) + strlen(answer.text),
-                              answer.fds, answer.fd_count, &err) != ALX_OK) {
+        memcpy(reply, &cache_reply.head, sizeof(cache_reply.head));
+        memcpy(reply + sizeof(cache_reply.head), cache_reply.text, strlen(cache_reply.text));
+        if (cache_handle_send(session->fd, reply,
+                              sizeof(cache_reply.head) + strlen(cache_reply.text), cache_reply.fds,
+                              cache_reply.fd_count, &err) != ALX_OK) {
             break;
         }
-        for (size_t i = 0; i < answer.fd_count; i++) {
-            (void)close(answer.fds[i]);
+        for (size_t i = 0; i < cache_reply.fd_count; i++) {
+            (void)close(cache_reply.fds[i]);
         }
     }
     (void)pthread_mutex_lock(&session->cluster->lock);

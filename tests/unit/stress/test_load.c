@@ -1,4 +1,5 @@
-/* The engine: every step once, errors end a thread and are told, no more steps than the rate allows. */
+/* Tests for the load generator: each step runs once, errors end a thread and are reported, and the
+ * rate limit holds. */
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -20,18 +21,18 @@ static enum alx_code count_step(struct load *load, unsigned thread, uint64_t num
 {
     (void)load;
     (void)thread;
-    (void)alx_fail(err, ALX_UNAVAILABLE, "tried again"); /* and that went well */
+    (void)alx_fail(err, ALX_UNAVAILABLE, "tried again"); /* an error that a retry recovered from */
     atomic_fetch_add(&done[number % STEPS], 1);
     *out_bytes = 10;
     return ALX_OK;
 }
 
-static void so_many_steps_are_made_as_wanted_each_once(void **state)
+static void each_step_runs_exactly_once(void **state)
 {
     struct load load = {.threads = 8,
                         .start_ms = LOAD_AT_ONCE,
                         .timeout_ms = 600000,
-                        .warmup_ms = 600000, /* which is for what goes by time */
+                        .warmup_ms = 600000, /* applies only to timed runs */
                         .step_count = STEPS,
                         .step = count_step};
     struct alx_error err;
@@ -81,7 +82,7 @@ static enum alx_code fail_step(struct load *load, unsigned thread, uint64_t numb
                          : alx_fail(err, ALX_UNAVAILABLE, "no master");
 }
 
-static void errors_are_told_once_and_end_it(void **state)
+static void errors_end_the_run_and_are_reported_once(void **state)
 {
     struct load load = {
         .threads = 5, .start_ms = LOAD_AT_ONCE, .timeout_ms = 600000, .step = fail_step};
@@ -98,18 +99,18 @@ static void errors_are_told_once_and_end_it(void **state)
 
 #define LANES 16u
 
-/* What answers, on threads of its own. */
-struct answer {
+/* A step that completes asynchronously on a pool thread. */
+struct async_step {
     struct pool_job job;
     struct load *load;
     unsigned thread;
     uint64_t number;
 };
-static struct answer answers[LANES];
+static struct async_step async_steps[LANES];
 
-static void answer(struct pool_job *job)
+static void run_async_step(struct pool_job *job)
 {
-    struct answer *self = container_of(job, struct answer, job);
+    struct async_step *self = container_of(job, struct async_step, job);
     struct alx_error err = {.code = ALX_OK};
 
     atomic_fetch_add(&done[self->number % STEPS], 1);
@@ -119,28 +120,28 @@ static void answer(struct pool_job *job)
     load_done(self->load, self->thread, &err);
 }
 
-static void ask(struct load *load, unsigned thread, uint64_t number)
+static void start_step(struct load *load, unsigned thread, uint64_t number)
 {
     struct alx_error err;
 
-    answers[thread] =
-        (struct answer){.job = {.run = answer}, .load = load, .thread = thread, .number = number};
-    assert_int_equal(pool_submit(load->context, &answers[thread].job, &err), ALX_OK);
+    async_steps[thread] = (struct async_step){
+        .job = {.run = run_async_step}, .load = load, .thread = thread, .number = number};
+    assert_int_equal(pool_submit(load->context, &async_steps[thread].job, &err), ALX_OK);
 }
 
-static void steps_need_no_threads(void **state)
+static void steps_can_be_asynchronous(void **state)
 {
     struct load load = {.threads = LANES,
                         .start_ms = LOAD_AT_ONCE,
                         .timeout_ms = 600000,
                         .step_count = STEPS,
-                        .start = ask};
+                        .start = start_step};
     struct alx_error err;
     struct pool *pool;
 
     (void)state;
     assert_int_equal(pool_new("answers", 3, LANES, &pool, &err), ALX_OK);
-    for (int rate = 0; rate <= 20000; rate += 20000) { /* as many as can be, then with pauses */
+    for (int rate = 0; rate <= 20000; rate += 20000) { /* unthrottled, then rate limited */
         load.rate = rate;
         load.context = pool;
         load.start_ms = LOAD_AT_ONCE;
@@ -149,14 +150,14 @@ static void steps_need_no_threads(void **state)
         for (size_t i = 0; i < STEPS; i++) {
             assert_int_equal(atomic_exchange(&done[i], 0), 1);
         }
-        assert_int_equal(load.step_total, STEPS - 1); /* one failed, and the others went on */
+        assert_int_equal(load.step_total, STEPS - 1); /* one failed, the rest continued */
         assert_int_equal(json_array_size(load.errors), 1);
         json_decref(load.errors);
     }
     pool_free(pool);
 }
 
-static void who_comes_too_late_does_not_begin(void **state)
+static void missed_start_time_fails_the_run(void **state)
 {
     struct load load = {.threads = 1, .start_ms = 1, .timeout_ms = 600000, .step = count_step};
     struct alx_error err;
@@ -177,8 +178,8 @@ static enum alx_code interrupt_step(struct load *load, unsigned thread, uint64_t
     return number == 10 && raise(SIGINT) != 0 ? ALX_INTERNAL : ALX_OK;
 }
 
-/* The last one: the process stays interrupted. */
-static void an_interrupt_ends_it_with_a_result(void **state)
+/* Must run last, since the process stays interrupted. */
+static void interrupt_ends_the_run_with_a_result(void **state)
 {
     struct load load = {
         .threads = 2, .start_ms = LOAD_AT_ONCE, .timeout_ms = 600000, .step = interrupt_step};
@@ -195,12 +196,12 @@ static void an_interrupt_ends_it_with_a_result(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(so_many_steps_are_made_as_wanted_each_once),
+        cmocka_unit_test(each_step_runs_exactly_once),
         cmocka_unit_test(the_rate_is_an_upper_limit),
-        cmocka_unit_test(errors_are_told_once_and_end_it),
-        cmocka_unit_test(steps_need_no_threads),
-        cmocka_unit_test(who_comes_too_late_does_not_begin),
-        cmocka_unit_test(an_interrupt_ends_it_with_a_result),
+        cmocka_unit_test(errors_end_the_run_and_are_reported_once),
+        cmocka_unit_test(steps_can_be_asynchronous),
+        cmocka_unit_test(missed_start_time_fails_the_run),
+        cmocka_unit_test(interrupt_ends_the_run_with_a_result),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,5 @@
-/* Options of benchmarks: what is taken, what is refused with a reason, and what the result says of them. */
+/* Tests for benchmark options: accepted values, error messages, and their JSON form in the
+ * result. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -24,7 +25,7 @@
 static const struct param table[] = {PARAMS(PARAM_ROW)};
 static const char usage[] = "x" PARAMS(PARAM_USAGE);
 
-/* @arguments with spaces between. */
+/* Parse the space-separated @arguments. */
 static enum alx_code parse(struct params *params, const char *arguments, struct alx_error *err)
 {
     static char copy[512];
@@ -40,7 +41,7 @@ static enum alx_code parse(struct params *params, const char *arguments, struct 
     return params_parse(argc, argv, sets, 1, err);
 }
 
-static void values_are_taken_as_alluxio_writes_them(void **state)
+static void parses_values_in_alluxio_syntax(void **state)
 {
     struct params params;
     struct alx_error err;
@@ -73,7 +74,7 @@ static void values_are_taken_as_alluxio_writes_them(void **state)
     params_free(&params);
 }
 
-static void what_is_wrong_is_named(void **state)
+static void errors_name_the_invalid_option(void **state)
 {
     static const struct {
         const char *arguments, *message;
@@ -106,7 +107,7 @@ static void what_is_wrong_is_named(void **state)
     }
 }
 
-static void the_usage_is_made_of_the_same_table(void **state)
+static void usage_is_generated_from_the_table(void **state)
 {
     (void)state;
     assert_string_equal(usage,
@@ -118,9 +119,9 @@ static void the_usage_is_made_of_the_same_table(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(values_are_taken_as_alluxio_writes_them),
-        cmocka_unit_test(what_is_wrong_is_named),
-        cmocka_unit_test(the_usage_is_made_of_the_same_table),
+        cmocka_unit_test(parses_values_in_alluxio_syntax),
+        cmocka_unit_test(errors_name_the_invalid_option),
+        cmocka_unit_test(usage_is_generated_from_the_table),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,5 @@
-/* The page of results: runs go by what differs, all text is text, and nothing is loaded from elsewhere. */
+/* Tests for the HTML report: runs are labelled by the parameters that differ, text is escaped, and
+ * the page loads no external resources. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -35,7 +36,7 @@ static int remove_directory(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        (void)remove(names[i]); /* not each test makes all */
+        (void)remove(names[i]); /* some may not exist */
     }
     return rmdir(directory);
 }
@@ -46,7 +47,7 @@ static int remove_directory(void **state)
     "}, \"throughput\": 7, \"durationMs\": 1000, \"statistics\": {\"mTimePercentileMs\": "         \
     "[0.5, 1, 20], \"mMaxTimeMs\": [-1, 20]}" more "}"
 
-static void runs_go_by_what_differs(void **state)
+static void runs_are_labelled_by_differing_parameters(void **state)
 {
     char *argv[] = {"report", "--input", "a.json", "--input=b.json", "--output", "page.html"};
     static char page[65536];
@@ -60,7 +61,7 @@ static void runs_go_by_what_differs(void **state)
     file = fopen("page.html", "r");
     assert_non_null(file);
     assert_true(fread(page, 1, sizeof(page) - 1, file) > 0);
-    (void)fclose(file); /* only read from */
+    (void)fclose(file); /* read-only */
     assert_non_null(strstr(page, "<th>threads=1</th>"));
     assert_non_null(strstr(page, "<p>threads=64: a &amp; b</p>"));
     assert_non_null(strstr(page, "tag=&lt;b>"));
@@ -69,7 +70,7 @@ static void runs_go_by_what_differs(void **state)
     assert_null(strstr(page, "nan"));
 }
 
-/* What --write-type=ALL prints. */
+/* --write-type=ALL prints such a file. */
 static void one_file_may_have_several_results(void **state)
 {
     char *argv[] = {"report", "--input=a.json", "--output=page.html"};
@@ -84,12 +85,12 @@ static void one_file_may_have_several_results(void **state)
     file = fopen("page.html", "r");
     assert_non_null(file);
     assert_true(fread(page, 1, sizeof(page) - 1, file) > 0);
-    (void)fclose(file); /* only read from */
+    (void)fclose(file); /* read-only */
     assert_non_null(strstr(page, "<th>threads=1</th>"));
     assert_non_null(strstr(page, "<th>threads=64</th>"));
 }
 
-static void one_number_of_threads_is_a_dot(void **state)
+static void single_thread_count_is_drawn_as_a_dot(void **state)
 {
     char *argv[] = {"report", "--input=a.json", "--output=page.html"};
     char page[16384] = "";
@@ -103,13 +104,13 @@ static void one_number_of_threads_is_a_dot(void **state)
     file = fopen("page.html", "r");
     assert_non_null(file);
     assert_true(fread(page, 1, sizeof(page) - 1, file) > 0);
-    (void)fclose(file); /* only read from */
+    (void)fclose(file); /* read-only */
     assert_non_null(strstr(page, "<circle"));
     assert_non_null(strstr(page, ">901<"));
 }
 
-/* Runs with --stop-count have -1 for all parts of their time. */
-static void what_was_not_measured_is_not_drawn(void **state)
+/* Runs with --stop-count report -1 for every time interval. */
+static void unmeasured_values_are_not_drawn(void **state)
 {
     char *argv[] = {"report", "--input=a.json", "--output=page.html"};
     char page[16384] = "";
@@ -123,11 +124,11 @@ static void what_was_not_measured_is_not_drawn(void **state)
     file = fopen("page.html", "r");
     assert_non_null(file);
     assert_true(fread(page, 1, sizeof(page) - 1, file) > 0);
-    (void)fclose(file); /* only read from */
+    (void)fclose(file); /* read-only */
     assert_null(strstr(page, "<polyline"));
 }
 
-static void what_is_no_result_is_named(void **state)
+static void errors_name_the_invalid_input(void **state)
 {
     char *argv[] = {"report", "--input", "c.json", "--output", "page.html"};
     struct alx_error err;
@@ -145,11 +146,11 @@ static void what_is_no_result_is_named(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(runs_go_by_what_differs),
+        cmocka_unit_test(runs_are_labelled_by_differing_parameters),
         cmocka_unit_test(one_file_may_have_several_results),
-        cmocka_unit_test(one_number_of_threads_is_a_dot),
-        cmocka_unit_test(what_was_not_measured_is_not_drawn),
-        cmocka_unit_test(what_is_no_result_is_named),
+        cmocka_unit_test(single_thread_count_is_drawn_as_a_dot),
+        cmocka_unit_test(unmeasured_values_are_not_drawn),
+        cmocka_unit_test(errors_name_the_invalid_input),
     };
 
     return cmocka_run_group_tests(tests, enter_directory, remove_directory);

@@ -1,4 +1,5 @@
-/* One benchmark on several hosts: what their tasks print becomes one result. */
+/* Tests for running a benchmark on several hosts and merging their tasks' output into one
+ * result. */
 #include <ftw.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -17,9 +18,9 @@
     ", \"errors\": [], \"statistics\": {\"buckets\": " buckets ", \"max\": " max                   \
     ", \"mMaxResponseTimeNs\": [-1, " max "]}}\n"
 
-#define CAPACITY 1000       /* operations a second of each of the two hosts */
-static const char *printed; /* by the hosts; NULL: as many as are wanted, up to CAPACITY */
-static char asked[1024];
+#define CAPACITY 1000       /* operations per second on each of the two hosts */
+static const char *printed; /* the hosts' output; NULL: the target rate, up to CAPACITY */
+static char command_line[1024];
 
 static bool run_on_hosts(void *context, int64_t host_limit, const char *const *arguments, FILE *out)
 {
@@ -30,12 +31,12 @@ static bool run_on_hosts(void *context, int64_t host_limit, const char *const *a
     if (arguments == NULL) {
         return fputs("h1\nh2\n", out) >= 0;
     }
-    asked[0] = '\0';
+    command_line[0] = '\0';
     for (size_t i = 0; arguments[i] != NULL; i++) {
-        (void)strncat(asked, arguments[i], sizeof(asked) - strlen(asked) - 2);
-        (void)strcat(asked, " ");
+        (void)strncat(command_line, arguments[i], sizeof(command_line) - strlen(command_line) - 2);
+        (void)strcat(command_line, " ");
         if (strncmp(arguments[i], "--target-throughput=", 20) == 0) {
-            wanted = atol(arguments[i] + 20); /* the last one counts */
+            wanted = atol(arguments[i] + 20); /* the last one wins */
         }
     }
     if (printed == NULL) {
@@ -75,10 +76,10 @@ static void tasks_of_all_hosts_become_one_result(void **state)
                              "h2", "1100", "3100", "[[100, 1], [99999999, 5]]", "800"),
                          &result, &err),
                      ALX_OK);
-    assert_non_null(strstr(asked, "runClass alluxio.stress.cli.StressMasterBench "
-                                  "--operation=ListDir --skip-prepare --cluster-limit 2 "
-                                  "--distributed --start-ms="));
-    /* Four in the two seconds from the last one's beginning on. */
+    assert_non_null(strstr(command_line, "runClass alluxio.stress.cli.StressMasterBench "
+                                         "--operation=ListDir --skip-prepare --cluster-limit 2 "
+                                         "--distributed --start-ms="));
+    /* Four operations in the two seconds after the last host started. */
     assert_float_equal(json_real_value(json_object_get(result, "throughput")), 2, 0.001);
     assert_int_equal(json_integer_value(json_object_get(result, "durationMs")), 2000);
     statistics = json_object_get(result, "statistics");
@@ -94,7 +95,8 @@ static void tasks_of_all_hosts_become_one_result(void **state)
     json_decref(result);
 }
 
-/* The command tells errors of a result, but not of a task, which another command reads. */
+/* The command reports the errors of a result, but not those of a task, which another command
+ * reads. */
 static void a_result_is_not_taken_for_a_task(void **state)
 {
     char *argv[] = {"ufs", "--path=/nosuch", "--cluster", "--cluster-limit=2"};
@@ -164,7 +166,7 @@ static enum alx_code run_below(const struct stress_bench *bench, const char *dir
     return code;
 }
 
-static void what_no_benchmark_has_made_is_not_deleted(void **state)
+static void files_not_created_by_a_benchmark_are_kept(void **state)
 {
     char directory[] = "/tmp/test-stress-XXXXXX", files[64], thesis[80];
     struct alx_error err;
@@ -183,12 +185,12 @@ static void what_no_benchmark_has_made_is_not_deleted(void **state)
     assert_non_null(strstr(err.message, "no benchmark has made thesis there"));
     assert_int_equal(run_below(&stress_master, directory, "--operation=CreateFile", &err),
                      ALX_FAILED_PRECONDITION);
-    assert_int_equal(remove(thesis), 0); /* it is still there */
+    assert_int_equal(remove(thesis), 0); /* fails if it was deleted */
     assert_int_equal(remove(files), 0);
     assert_int_equal(remove(directory), 0);
 }
 
-static void what_only_the_time_ends_needs_some(void **state)
+static void timed_run_needs_a_positive_duration(void **state)
 {
     struct alx_error err;
 
@@ -208,7 +210,7 @@ static int count_and_remove(const char *path, const struct stat *st, int type, s
     return remove(path);
 }
 
-static void a_tree_has_files_in_its_last_directories(void **state)
+static void tree_has_files_only_in_leaf_directories(void **state)
 {
     char base[64];
     char *argv[] = {"master",
@@ -254,7 +256,7 @@ static void put_file(const char *top, const char *name, const char *text)
     assert_int_equal(fclose(file), 0);
 }
 
-/* Of @top/@tree, by the names in @top/a. The caller's. */
+/* Read @top/@tree using the file names in @top/a. The caller owns the result. */
 static json_t *read_tree(const char *top, const char *tree, char *option)
 {
     char names[96], root[96];
@@ -272,7 +274,7 @@ static json_t *read_tree(const char *top, const char *tree, char *option)
     return result;
 }
 
-static bool have_one_digest(json_t *first, json_t *second)
+static bool have_same_digest(json_t *first, json_t *second)
 {
     bool same = json_equal(json_object_get(first, "digest"), json_object_get(second, "digest"));
 
@@ -281,7 +283,7 @@ static bool have_one_digest(json_t *first, json_t *second)
     return same;
 }
 
-static void trees_are_read_by_the_names_of_one_and_compared(void **state)
+static void trees_are_compared_using_one_list_of_names(void **state)
 {
     char top[] = "/tmp/test-trees-XXXXXX", path[64];
     json_t *result;
@@ -298,12 +300,12 @@ static void trees_are_read_by_the_names_of_one_and_compared(void **state)
     result = read_tree(top, "b", "--shuffle");
     assert_int_equal(json_integer_value(json_object_get(result, "files")), 2);
     assert_int_equal(json_integer_value(json_object_get(result, "iobytes")), 3);
-    assert_true(have_one_digest(result, read_tree(top, "a", NULL)));
+    assert_true(have_same_digest(result, read_tree(top, "a", NULL)));
     result = read_tree(top, "a", "--limit=1");
     assert_int_equal(json_integer_value(json_object_get(result, "files")), 1);
     json_decref(result);
     put_file(top, "b/two", "23");
-    assert_false(have_one_digest(read_tree(top, "a", NULL), read_tree(top, "b", NULL)));
+    assert_false(have_same_digest(read_tree(top, "a", NULL), read_tree(top, "b", NULL)));
     put_file(top, "a/three", "333");
     result = read_tree(top, "b", NULL);
     assert_non_null(strstr(stress_error(result), "/b/three"));
@@ -318,10 +320,10 @@ int main(void)
         cmocka_unit_test(the_highest_rate_is_found),
         cmocka_unit_test(a_result_is_not_taken_for_a_task),
         cmocka_unit_test(a_host_without_a_result_is_an_error),
-        cmocka_unit_test(what_no_benchmark_has_made_is_not_deleted),
-        cmocka_unit_test(what_only_the_time_ends_needs_some),
-        cmocka_unit_test(a_tree_has_files_in_its_last_directories),
-        cmocka_unit_test(trees_are_read_by_the_names_of_one_and_compared),
+        cmocka_unit_test(files_not_created_by_a_benchmark_are_kept),
+        cmocka_unit_test(timed_run_needs_a_positive_duration),
+        cmocka_unit_test(tree_has_files_only_in_leaf_directories),
+        cmocka_unit_test(trees_are_compared_using_one_list_of_names),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* The registry and the checks that every driver relies on. */
+/* Tests for the driver registry and the argument checks that every driver relies on. */
 #include "ufs_fixture.h"
 
 #include <pthread.h>
@@ -46,7 +46,7 @@ static void opens_a_directory_by_path_and_by_uri(void **state)
     }
 }
 
-static void takes_options_it_does_not_need(void **state)
+static void ignores_unused_options(void **state)
 {
     const struct ufs_option option = {"s3a.accessKeyId", "x"};
     struct fixture *f = *state;
@@ -56,7 +56,7 @@ static void takes_options_it_does_not_need(void **state)
     ufs_close(ufs);
 }
 
-static void says_why_a_root_cannot_be_opened(void **state)
+static void reports_why_a_root_cannot_be_opened(void **state)
 {
     struct fixture *f = *state;
     struct ufs *ufs;
@@ -69,7 +69,7 @@ static void says_why_a_root_cannot_be_opened(void **state)
     assert_int_equal(ufs_open("file://", NULL, 0, &ufs, &f->err), ALX_INVALID_ARGUMENT);
 }
 
-static void closing_nothing_is_harmless(void **state)
+static void closing_null_is_harmless(void **state)
 {
     (void)state;
     ufs_close(NULL);
@@ -105,7 +105,7 @@ static void joins_root_and_path(void **state)
     }
 }
 
-/* Every call of the interface with a path that no caller may use. */
+/* Assert that every UFS call rejects the invalid @path. */
 static void assert_path_refused(struct fixture *f, const char *path, int posix)
 {
     const struct ufs_attributes attributes = {NULL, NULL, -1, UFS_TIME_UNCHANGED};
@@ -143,7 +143,7 @@ static void refuses_paths_that_could_leave_the_root(void **state)
     }
 }
 
-static void names_with_dots_are_names(void **state)
+static void names_with_dots_are_valid(void **state)
 {
     static const char *const paths[] = {"/...", "/..a", "/.a", "/a..", "/a."};
     struct fixture *f = *state;
@@ -167,7 +167,7 @@ static void refuses_names_and_paths_that_are_too_long(void **state)
     for (size_t i = 0; i <= LIMIT_PATH_BYTES; i++) {
         path[i] = i % 2 == 0 ? '/' : 'd';
     }
-    path[LIMIT_PATH_BYTES] = 'd'; /* not "/" at the end */
+    path[LIMIT_PATH_BYTES] = 'd'; /* avoid a trailing "/" */
     path[LIMIT_PATH_BYTES + 1] = '\0';
     assert_path_refused(f, path, ENAMETOOLONG);
 }
@@ -200,7 +200,7 @@ static void refuses_attributes_out_of_range(void **state)
     }
 }
 
-static void refuses_reads_past_what_a_file_can_hold(void **state)
+static void refuses_reads_past_the_maximum_offset(void **state)
 {
     struct fixture *f = *state;
     struct ufs_reader *reader;
@@ -217,8 +217,8 @@ static void refuses_reads_past_what_a_file_can_hold(void **state)
     ufs_reader_close(reader);
 }
 
-/* A store that keeps names alone; what was asked of it last. */
-static struct ufs_attributes asked;
+/* A driver that supports no attributes. These record the arguments of its latest calls. */
+static struct ufs_attributes last_attributes;
 static char published[64];
 
 static enum alx_code bare_mkdir(struct ufs *ufs, const char *path,
@@ -227,7 +227,7 @@ static enum alx_code bare_mkdir(struct ufs *ufs, const char *path,
     (void)ufs;
     (void)path;
     (void)err;
-    asked = *attributes;
+    last_attributes = *attributes;
     return ALX_OK;
 }
 
@@ -272,7 +272,7 @@ static const struct ufs_driver bare_driver = {
     .publish = bare_publish,
 };
 
-static void a_store_is_not_asked_for_what_it_cannot_do(void **state)
+static void unsupported_features_do_not_reach_the_driver(void **state)
 {
     const struct ufs_attributes all = {
         .owner = "me", .group = "us", .mode = 0700, .mtime_ns = 1, .owner_required = true};
@@ -284,15 +284,15 @@ static void a_store_is_not_asked_for_what_it_cannot_do(void **state)
     assert_int_equal(ufs_read_link(&ufs, "/a", text, &f->err), ALX_NOT_FOUND);
     assert_ok(ufs_set_attributes(&ufs, "/a", &all, &f->err), &f->err);
     assert_ok(ufs_mkdir(&ufs, "/a", &all, &f->err), &f->err);
-    assert_null(asked.owner);
-    assert_null(asked.group);
-    assert_int_equal(asked.mode, -1);
-    assert_int_equal(asked.mtime_ns, UFS_TIME_UNCHANGED);
+    assert_null(last_attributes.owner);
+    assert_null(last_attributes.group);
+    assert_int_equal(last_attributes.mode, -1);
+    assert_int_equal(last_attributes.mtime_ns, UFS_TIME_UNCHANGED);
 }
 
-static void a_store_that_is_only_read_refuses_changes(void **state)
+static void read_only_ufs_refuses_changes(void **state)
 {
-    static const struct ufs_driver driver; /* without a single function */
+    static const struct ufs_driver driver; /* implements no function */
     struct ufs ufs = {.driver = &driver, .uri = "none://"};
     const struct ufs_hidden hidden = {.hidden = "/.alluxio_tmp.1", .path = "/a", .ticket = ""};
     struct fixture *f = *state;
@@ -309,7 +309,7 @@ static void a_store_that_is_only_read_refuses_changes(void **state)
     ufs_discard(&ufs, &hidden);
 }
 
-static void what_is_written_hidden_is_published_by_its_ticket(void **state)
+static void hidden_file_is_published_by_its_ticket(void **state)
 {
     struct ufs ufs = {.driver = &bare_driver, .uri = "none://"};
     struct ufs_hidden file = {.hidden = "/.alluxio_tmp.1", .path = "/a"};
@@ -330,8 +330,8 @@ static void what_is_written_hidden_is_published_by_its_ticket(void **state)
     assert_int_equal(ufs_publish(f->ufs, &file, &f->err), ALX_INVALID_ARGUMENT);
 }
 
-/* Answers from a thread of its own. */
-static void *answer_read(void *arg)
+/* Complete the read on a separate thread. */
+static void *complete_read(void *arg)
 {
     struct ufs_read *read = arg;
 
@@ -352,11 +352,11 @@ static enum alx_code bare_read_start(struct ufs_read *read, struct alx_error *er
     if (read->offset_bytes == 200) {
         return alx_fail(err, ALX_UNAVAILABLE, "closing");
     }
-    assert_int_equal(pthread_create(&thread, NULL, answer_read, read), 0);
+    assert_int_equal(pthread_create(&thread, NULL, complete_read, read), 0);
     return pthread_detach(thread) == 0 ? ALX_OK : ALX_UNKNOWN;
 }
 
-static void a_read_that_keeps_no_thread_can_be_waited_for(void **state)
+static void pread_waits_for_an_async_driver(void **state)
 {
     static const struct ufs_driver driver = {.can = {.async = true}, .read_start = bare_read_start};
     struct fixture *f = *state;
@@ -406,7 +406,7 @@ static bool descend(void *context, const char *name, const struct ufs_status *st
     return true;
 }
 
-static void a_listing_may_ask_for_others_to_any_depth(void **state)
+static void listings_nest_to_any_depth(void **state)
 {
     struct descent descent = {.fixture = *state};
 
@@ -420,23 +420,23 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
-        TEST(a_listing_may_ask_for_others_to_any_depth),
+        TEST(listings_nest_to_any_depth),
         TEST(refuses_unknown_schemes_and_names_the_known_ones),
         TEST(opens_a_directory_by_path_and_by_uri),
-        TEST(takes_options_it_does_not_need),
-        TEST(says_why_a_root_cannot_be_opened),
-        TEST(closing_nothing_is_harmless),
+        TEST(ignores_unused_options),
+        TEST(reports_why_a_root_cannot_be_opened),
+        TEST(closing_null_is_harmless),
         TEST(joins_root_and_path),
         TEST(refuses_paths_that_could_leave_the_root),
-        TEST(names_with_dots_are_names),
+        TEST(names_with_dots_are_valid),
         TEST(refuses_names_and_paths_that_are_too_long),
         TEST(the_root_is_neither_deleted_nor_renamed_nor_replaced),
         TEST(refuses_attributes_out_of_range),
-        TEST(refuses_reads_past_what_a_file_can_hold),
-        TEST(a_store_is_not_asked_for_what_it_cannot_do),
-        TEST(a_store_that_is_only_read_refuses_changes),
-        TEST(what_is_written_hidden_is_published_by_its_ticket),
-        TEST(a_read_that_keeps_no_thread_can_be_waited_for),
+        TEST(refuses_reads_past_the_maximum_offset),
+        TEST(unsupported_features_do_not_reach_the_driver),
+        TEST(read_only_ufs_refuses_changes),
+        TEST(hidden_file_is_published_by_its_ticket),
+        TEST(pread_waits_for_an_async_driver),
         TEST(types_are_named_as_alluxio_names_them),
     };
 

@@ -1,4 +1,4 @@
-/* The local driver's namespace: what is seen, made, renamed and deleted. */
+/* Tests for the local driver's namespace operations: stat, list, create, rename and delete. */
 #include "ufs_fixture.h"
 
 #include "common/ufs/ufs_local_internal.h"
@@ -15,7 +15,7 @@
 #define MANY_ENTRIES 100000u
 #define NOBODY 65534u
 
-/* What a listing saw. */
+/* The entries that a listing visited. */
 struct seen {
     size_t count, directories;
     size_t stop_after; /* 0: never */
@@ -23,7 +23,7 @@ struct seen {
     bool *marks; /* entry "f<i>" sets marks[i] */
 };
 
-static bool note_entry(void *context, const char *name, const struct ufs_status *status)
+static bool record_entry(void *context, const char *name, const struct ufs_status *status)
 {
     struct seen *seen = context;
 
@@ -43,12 +43,12 @@ static size_t count_listed(struct fixture *f, const char *path)
 {
     struct seen seen = {0};
 
-    assert_ok(ufs_list(f->ufs, path, note_entry, &seen, &f->err), &f->err);
+    assert_ok(ufs_list(f->ufs, path, record_entry, &seen, &f->err), &f->err);
     return seen.count;
 }
 
-/* Root is refused nothing, so the tests of refusals become another user for a while. */
-static void become_nobody(void)
+/* Switch to an unprivileged user, since root bypasses permission checks. */
+static void drop_privileges(void)
 {
     if (getuid() == 0) {
         assert_int_equal(setegid(NOBODY), 0);
@@ -56,7 +56,7 @@ static void become_nobody(void)
     }
 }
 
-static void become_oneself(void)
+static void restore_privileges(void)
 {
     if (getuid() == 0) {
         assert_int_equal(seteuid(0), 0);
@@ -64,7 +64,7 @@ static void become_oneself(void)
     }
 }
 
-static void shows_a_file_as_it_is(void **state)
+static void stat_reports_file_attributes(void **state)
 {
     struct fixture *f = *state;
     struct ufs_status status;
@@ -94,7 +94,7 @@ static void shows_a_directory_without_length_and_hash(void **state)
     assert_string_equal(status.content_hash, "");
 }
 
-/* The same length and the same modification time, put back on purpose: still another content. */
+/* The hash must change even if the length is the same and the mtime is restored. */
 static void the_content_hash_changes_with_a_same_length_overwrite(void **state)
 {
     struct fixture *f = *state;
@@ -120,7 +120,7 @@ static void the_content_hash_changes_with_a_same_length_overwrite(void **state)
     assert_string_equal(before.content_hash, after.content_hash);
 }
 
-static void what_is_absent_is_not_found(void **state)
+static void missing_path_is_not_found(void **state)
 {
     const struct ufs_attributes attributes = {NULL, NULL, 0600, UFS_TIME_UNCHANGED};
     struct fixture *f = *state;
@@ -133,7 +133,7 @@ static void what_is_absent_is_not_found(void **state)
 
         assert_int_equal(ufs_stat(f->ufs, path, &status, &f->err), ALX_NOT_FOUND);
         assert_int_equal(f->err.posix, i == 0 ? ENOENT : ENOTDIR);
-        assert_int_equal(ufs_list(f->ufs, path, note_entry, NULL, &f->err), ALX_NOT_FOUND);
+        assert_int_equal(ufs_list(f->ufs, path, record_entry, NULL, &f->err), ALX_NOT_FOUND);
         assert_int_equal(ufs_open_reader(f->ufs, path, &reader, &f->err), ALX_NOT_FOUND);
         assert_int_equal(ufs_delete(f->ufs, path, UFS_FILE, &f->err), ALX_NOT_FOUND);
         assert_int_equal(ufs_delete(f->ufs, path, UFS_DIRECTORY, &f->err), ALX_NOT_FOUND);
@@ -151,15 +151,15 @@ static void lists_files_and_directories(void **state)
     put_file(f, "/a", "x");
     put_dir(f, "/d");
     put_file(f, "/.hidden", "x");
-    assert_ok(ufs_list(f->ufs, "/", note_entry, &seen, &f->err), &f->err);
+    assert_ok(ufs_list(f->ufs, "/", record_entry, &seen, &f->err), &f->err);
     assert_int_equal(seen.count, 3);
     assert_int_equal(seen.directories, 1);
     assert_int_equal(count_listed(f, "/d"), 0);
-    assert_int_not_equal(ufs_list(f->ufs, "/a", note_entry, &seen, &f->err), ALX_OK);
+    assert_int_not_equal(ufs_list(f->ufs, "/a", record_entry, &seen, &f->err), ALX_OK);
     assert_int_equal(f->err.posix, ENOTDIR);
 }
 
-static void a_listing_stops_when_told(void **state)
+static void visitor_can_stop_a_listing(void **state)
 {
     struct fixture *f = *state;
     struct seen seen = {.stop_after = 2};
@@ -167,7 +167,7 @@ static void a_listing_stops_when_told(void **state)
     put_file(f, "/a", "");
     put_file(f, "/b", "");
     put_file(f, "/c", "");
-    assert_ok(ufs_list(f->ufs, "/", note_entry, &seen, &f->err), &f->err);
+    assert_ok(ufs_list(f->ufs, "/", record_entry, &seen, &f->err), &f->err);
     assert_int_equal(seen.count, 2);
 }
 
@@ -188,12 +188,12 @@ static void lists_each_of_a_hundred_thousand_entries_once(void **state)
         assert_int_equal(mknodat(dir_fd, name, S_IFREG | 0644, 0), 0);
     }
     (void)close(dir_fd);
-    assert_ok(ufs_list(f->ufs, "/d", note_entry, &seen, &f->err), &f->err);
+    assert_ok(ufs_list(f->ufs, "/d", record_entry, &seen, &f->err), &f->err);
     assert_int_equal(seen.count, MANY_ENTRIES);
     free(seen.marks);
 }
 
-/* The first entry seen removes all others, which the driver has read already. */
+/* On the first entry, remove all the others, which the driver has already read. */
 static bool remove_others(void *context, const char *name, const struct ufs_status *status)
 {
     struct fixture *f = context;
@@ -210,7 +210,7 @@ static bool remove_others(void *context, const char *name, const struct ufs_stat
     return true;
 }
 
-static void entries_that_vanish_meanwhile_are_left_out(void **state)
+static void entries_deleted_during_a_listing_are_skipped(void **state)
 {
     struct fixture *f = *state;
 
@@ -242,13 +242,13 @@ static void special_files_are_refused_and_left_out_of_listings(void **state)
     assert_int_equal(count_raw(f->root), count);
     for (size_t i = 0; i < count; i++) {
         assert_int_equal(ufs_stat(f->ufs, paths[i], &status, &f->err), ALX_FAILED_PRECONDITION);
-        /* Does not wait for the FIFO's writer either. */
+        /* The open must not block waiting for a writer of the FIFO. */
         assert_int_not_equal(ufs_open_reader(f->ufs, paths[i], &reader, &f->err), ALX_OK);
         assert_int_equal(f->err.code, ALX_FAILED_PRECONDITION);
     }
 }
 
-/* A directory with a file, and two links to them. */
+/* Create a directory with a file in it, and a symlink to each. */
 static void put_links(struct fixture *f)
 {
     put_dir(f, "/d");
@@ -257,7 +257,7 @@ static void put_links(struct fixture *f)
     assert_int_equal(symlink("d/a", outside(f, "/file")), 0);
 }
 
-static bool note_link(void *context, const char *name, const struct ufs_status *status)
+static bool record_link(void *context, const char *name, const struct ufs_status *status)
 {
     char *text = context;
 
@@ -288,15 +288,15 @@ static void links_are_shown_as_links(void **state)
     assert_int_equal(ufs_read_link(f->ufs, "/d", text, &f->err), ALX_NOT_FOUND);
     assert_int_equal(ufs_read_link(f->ufs, "/absent", text, &f->err), ALX_NOT_FOUND);
     assert_int_equal(count_listed(f, "/"), 5);
-    assert_ok(ufs_list(f->ufs, "/", note_link, all, &f->err), &f->err);
+    assert_ok(ufs_list(f->ufs, "/", record_link, all, &f->err), &f->err);
     assert_non_null(strstr(all, "link>d "));
     assert_non_null(strstr(all, "file>d/a "));
     assert_non_null(strstr(all, "loop>loop "));
     assert_non_null(strstr(all, "dead>/absent "));
 }
 
-/* Whatever is done by a path behind a link meets nothing, and changes nothing. */
-static void no_path_leads_through_a_link(void **state)
+/* Operations on a path through a symlink find nothing and change nothing. */
+static void links_in_paths_are_not_followed(void **state)
 {
     const struct ufs_attributes attributes = {NULL, NULL, 0600, -1};
     struct fixture *f = *state;
@@ -309,7 +309,7 @@ static void no_path_leads_through_a_link(void **state)
     assert_int_equal(stat(outside(f, "/d/a"), &before), 0);
     assert_int_equal(ufs_stat(f->ufs, "/link/a", &status, &f->err), ALX_NOT_FOUND);
     assert_int_equal(f->err.posix, ENOTDIR);
-    assert_int_equal(ufs_list(f->ufs, "/link", note_entry, NULL, &f->err), ALX_NOT_FOUND);
+    assert_int_equal(ufs_list(f->ufs, "/link", record_entry, NULL, &f->err), ALX_NOT_FOUND);
     assert_int_equal(ufs_open_reader(f->ufs, "/link/a", &reader, &f->err), ALX_NOT_FOUND);
     assert_int_equal(ufs_open_reader(f->ufs, "/file", &reader, &f->err), ALX_NOT_FOUND);
     assert_int_equal(ufs_delete(f->ufs, "/link/a", UFS_FILE, &f->err), ALX_NOT_FOUND);
@@ -326,8 +326,8 @@ static void no_path_leads_through_a_link(void **state)
     assert_int_equal(count_raw(f->root), 3);
 }
 
-/* The root is the administrator's word. */
-static void the_root_may_lie_behind_a_link(void **state)
+/* The root is trusted because the administrator configures it. */
+static void root_may_be_a_link(void **state)
 {
     struct fixture *f = *state;
     struct ufs *ufs;
@@ -339,7 +339,7 @@ static void the_root_may_lie_behind_a_link(void **state)
     assert_content(f, "/a", "text");
 }
 
-static void deleting_a_link_leaves_what_it_points_to(void **state)
+static void deleting_a_link_keeps_its_target(void **state)
 {
     struct fixture *f = *state;
 
@@ -387,7 +387,7 @@ static void a_link_has_attributes_of_its_own(void **state)
     assert_int_not_equal(st.st_mode & 0777, 0600);
 }
 
-static void a_link_left_half_made_is_no_obstacle(void **state)
+static void leftover_temporary_link_does_not_block_rmdir(void **state)
 {
     struct fixture *f = *state;
 
@@ -396,7 +396,7 @@ static void a_link_left_half_made_is_no_obstacle(void **state)
     assert_ok(ufs_delete(f->ufs, "/d", UFS_DIRECTORY, &f->err), &f->err);
 }
 
-static void refused_access_says_so_and_names_the_user(void **state)
+static void permission_error_names_the_user(void **state)
 {
     struct fixture *f = *state;
     struct ufs_status status;
@@ -409,35 +409,35 @@ static void refused_access_says_so_and_names_the_user(void **state)
     put_file(f, "/closed/a", "x");
     assert_int_equal(chmod(outside(f, "/closed"), 0), 0);
     assert_int_equal(chmod(f->root, 0555), 0);
-    become_nobody();
+    drop_privileges();
     enum alx_code opened = ufs_open_reader(f->ufs, "/secret", &reader, &f->err);
-    enum alx_code looked = ufs_stat(f->ufs, "/closed/a", &status, &f->err);
-    enum alx_code listed = ufs_list(f->ufs, "/closed", note_entry, NULL, &f->err);
+    enum alx_code statted = ufs_stat(f->ufs, "/closed/a", &status, &f->err);
+    enum alx_code listed = ufs_list(f->ufs, "/closed", record_entry, NULL, &f->err);
     enum alx_code made = ufs_mkdir(f->ufs, "/new", NULL, &f->err);
     enum alx_code created = ufs_create(f->ufs, "/new", NULL, &writer, &f->err);
-    become_oneself();
+    restore_privileges();
     assert_int_equal(chmod(f->root, 0755), 0);
     assert_int_equal(chmod(outside(f, "/closed"), 0755), 0);
     assert_int_equal(opened, ALX_PERMISSION_DENIED);
-    assert_int_equal(looked, ALX_PERMISSION_DENIED);
+    assert_int_equal(statted, ALX_PERMISSION_DENIED);
     assert_int_equal(listed, ALX_PERMISSION_DENIED);
     assert_int_equal(made, ALX_PERMISSION_DENIED);
     assert_int_equal(created, ALX_PERMISSION_DENIED);
     assert_non_null(strstr(f->err.message, "as user "));
 }
 
-static void an_entry_that_cannot_be_read_fails_the_listing_by_name(void **state)
+static void listing_error_names_the_unreadable_entry(void **state)
 {
     struct fixture *f = *state;
     struct seen seen = {0};
 
-    /* Readable but not searchable: names come, nothing about them does. */
+    /* Readable but not searchable: readdir works, stat fails. */
     put_dir(f, "/d");
     put_file(f, "/d/entry", "x");
     assert_int_equal(chmod(outside(f, "/d"), 0444), 0);
-    become_nobody();
-    enum alx_code code = ufs_list(f->ufs, "/d", note_entry, &seen, &f->err);
-    become_oneself();
+    drop_privileges();
+    enum alx_code code = ufs_list(f->ufs, "/d", record_entry, &seen, &f->err);
+    restore_privileges();
     assert_int_equal(chmod(outside(f, "/d"), 0755), 0);
     assert_int_equal(code, ALX_PERMISSION_DENIED);
     assert_non_null(strstr(f->err.message, "entry"));
@@ -454,14 +454,14 @@ static void makes_directories_with_their_parents(void **state)
     assert_int_equal(status.type, UFS_DIRECTORY);
     assert_int_equal(status.mode, 01770);
     assert_int_equal(status.mtime_ns, -86400123456789);
-    /* Once more is fine and changes nothing. */
+    /* mkdir is idempotent. */
     assert_ok(ufs_mkdir(f->ufs, "/a/b/c", NULL, &f->err), &f->err);
     assert_ok(ufs_mkdir(f->ufs, "/", NULL, &f->err), &f->err);
     assert_ok(ufs_stat(f->ufs, "/a/b/c", &status, &f->err), &f->err);
     assert_int_equal(status.mode, 01770);
 }
 
-static void a_directory_cannot_take_a_files_name_or_lie_below_one(void **state)
+static void mkdir_fails_on_or_below_a_file(void **state)
 {
     struct fixture *f = *state;
 
@@ -502,7 +502,7 @@ static void rename_replaces_a_file(void **state)
     assert_int_equal(count_raw(f->root), 1);
 }
 
-static void rename_of_a_directory_takes_its_children_along(void **state)
+static void directory_rename_moves_its_children(void **state)
 {
     struct fixture *f = *state;
 
@@ -545,8 +545,8 @@ static void sets_mode_and_time(void **state)
     assert_int_equal(status.mtime_ns, 1500000000123456789);
 }
 
-/* A program would else run as the server's user. */
-static void gives_set_id_bits_only_with_the_owner_they_act_for(void **state)
+/* Otherwise a program would run as the server's user. */
+static void set_id_bits_require_setting_the_owner(void **state)
 {
     const struct {
         struct ufs_attributes attributes;
@@ -571,7 +571,7 @@ static void gives_set_id_bits_only_with_the_owner_they_act_for(void **state)
     }
 }
 
-static void sets_the_owner_where_privilege_allows_and_goes_on_where_not(void **state)
+static void setting_the_owner_is_best_effort(void **state)
 {
     const struct ufs_attributes owner = {"65533", "65532", -1, UFS_TIME_UNCHANGED};
     const struct ufs_attributes unknown = {"no-such-user", "no-such-group", 0600,
@@ -590,9 +590,9 @@ static void sets_the_owner_where_privilege_allows_and_goes_on_where_not(void **s
         assert_string_equal(status.group, "65532");
         assert_int_equal(chown(outside(f, "/a"), NOBODY, NOBODY), 0);
     }
-    become_nobody();
+    drop_privileges();
     enum alx_code code = ufs_set_attributes(f->ufs, "/a", &owner, &f->err);
-    become_oneself();
+    restore_privileges();
     assert_ok(code, &f->err);
 }
 
@@ -605,9 +605,9 @@ static void a_mode_that_cannot_be_set_is_an_error(void **state)
         skip();
     }
     put_file(f, "/a", "x");
-    become_nobody();
+    drop_privileges();
     enum alx_code code = ufs_set_attributes(f->ufs, "/a", &mode, &f->err);
-    become_oneself();
+    restore_privileges();
     assert_int_equal(code, ALX_PERMISSION_DENIED);
 }
 
@@ -636,14 +636,14 @@ static void names_of_255_bytes_work_everywhere(void **state)
     assert_ok(ufs_create(f->ufs, path, NULL, &writer, &f->err), &f->err);
     assert_ok(ufs_write(writer, "x", 1, &f->err), &f->err);
     assert_ok(ufs_commit(writer, NULL, &f->err), &f->err);
-    assert_ok(ufs_list(f->ufs, "/", note_entry, &seen, &f->err), &f->err);
+    assert_ok(ufs_list(f->ufs, "/", record_entry, &seen, &f->err), &f->err);
     assert_string_equal(seen.last, path + 1);
     assert_ok(ufs_rename(f->ufs, path, other, &f->err), &f->err);
     assert_content(f, other, "x");
     assert_ok(ufs_delete(f->ufs, other, UFS_FILE, &f->err), &f->err);
 }
 
-/* With the root in front it is longer than any path that the kernel takes. */
+/* With the root prepended, the path exceeds the kernel's limit. */
 static void a_path_of_4095_bytes_works_everywhere(void **state)
 {
     struct fixture *f = *state;
@@ -669,48 +669,48 @@ static void a_path_of_4095_bytes_works_everywhere(void **state)
     assert_ok(ufs_mkdir(f->ufs, last, NULL, &f->err), &f->err);
     assert_int_equal(count_listed(f, last), 0);
     for (char *end = last + LIMIT_PATH_BYTES; end != last; end = strrchr(last, '/')) {
-        *end = '\0'; /* bottom up, for remove() takes no path of this length */
+        *end = '\0'; /* bottom up, since the path is too long for remove() */
         assert_ok(ufs_delete(f->ufs, last, UFS_DIRECTORY, &f->err), &f->err);
     }
 }
 
-/* Every call names the store, and none says that a file is absent. */
-static void assert_away(struct fixture *f, const char *why)
+/* Assert that every call fails with UNAVAILABLE, not NOT_FOUND, and names the UFS root. */
+static void assert_unavailable(struct fixture *f, const char *why)
 {
     struct ufs_status status;
     struct ufs_reader *reader;
     struct ufs_writer *writer;
     int64_t total, used;
 
-#define ASSERT_AWAY(call)                                                                          \
+#define ASSERT_UNAVAILABLE(call)                                                                   \
     do {                                                                                           \
         memset(&f->err, 0, sizeof(f->err));                                                        \
         assert_int_equal(call, ALX_UNAVAILABLE);                                                   \
         assert_non_null(strstr(f->err.message, f->root));                                          \
         assert_non_null(strstr(f->err.message, why));                                              \
     } while (0)
-    ASSERT_AWAY(ufs_stat(f->ufs, "/", &status, &f->err));
-    ASSERT_AWAY(ufs_stat(f->ufs, "/old", &status, &f->err));
-    ASSERT_AWAY(ufs_list(f->ufs, "/", note_entry, NULL, &f->err));
-    ASSERT_AWAY(ufs_open_reader(f->ufs, "/old", &reader, &f->err));
-    ASSERT_AWAY(ufs_create(f->ufs, "/d/new", NULL, &writer, &f->err));
-    ASSERT_AWAY(ufs_mkdir(f->ufs, "/d", NULL, &f->err));
-    ASSERT_AWAY(ufs_delete(f->ufs, "/old", UFS_FILE, &f->err));
-    ASSERT_AWAY(ufs_rename(f->ufs, "/old", "/new", &f->err));
-    ASSERT_AWAY(
+    ASSERT_UNAVAILABLE(ufs_stat(f->ufs, "/", &status, &f->err));
+    ASSERT_UNAVAILABLE(ufs_stat(f->ufs, "/old", &status, &f->err));
+    ASSERT_UNAVAILABLE(ufs_list(f->ufs, "/", record_entry, NULL, &f->err));
+    ASSERT_UNAVAILABLE(ufs_open_reader(f->ufs, "/old", &reader, &f->err));
+    ASSERT_UNAVAILABLE(ufs_create(f->ufs, "/d/new", NULL, &writer, &f->err));
+    ASSERT_UNAVAILABLE(ufs_mkdir(f->ufs, "/d", NULL, &f->err));
+    ASSERT_UNAVAILABLE(ufs_delete(f->ufs, "/old", UFS_FILE, &f->err));
+    ASSERT_UNAVAILABLE(ufs_rename(f->ufs, "/old", "/new", &f->err));
+    ASSERT_UNAVAILABLE(
         ufs_set_attributes(f->ufs, "/old", &(struct ufs_attributes){NULL, NULL, -1, -1}, &f->err));
-    ASSERT_AWAY(ufs_space(f->ufs, &total, &used, &f->err));
-#undef ASSERT_AWAY
+    ASSERT_UNAVAILABLE(ufs_space(f->ufs, &total, &used, &f->err));
+#undef ASSERT_UNAVAILABLE
 }
 
-static void a_root_made_again_is_found_again(void **state)
+static void recreated_root_is_found(void **state)
 {
     struct fixture *f = *state;
     struct ufs_status status;
 
     put_file(f, "/old", "x");
     remove_tree(f->root);
-    assert_away(f, "is not there");
+    assert_unavailable(f, "is not there");
     assert_int_equal(mkdir(f->root, 0755), 0);
     assert_int_equal(count_listed(f, "/"), 0);
     assert_int_equal(ufs_stat(f->ufs, "/old", &status, &f->err), ALX_NOT_FOUND);
@@ -719,12 +719,12 @@ static void a_root_made_again_is_found_again(void **state)
     assert_content(f, "/new", "x");
 }
 
-static void a_file_system_mounted_over_the_root_is_the_one_that_is_used(void **state)
+static void uses_a_file_system_mounted_over_the_root(void **state)
 {
     struct fixture *f = *state;
 
     if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
-        skip(); /* this user may mount nothing */
+        skip(); /* no permission to mount */
     }
     put_file(f, "/early", "x");
     assert_int_equal(count_listed(f, "/"), 1);
@@ -732,13 +732,13 @@ static void a_file_system_mounted_over_the_root_is_the_one_that_is_used(void **s
         assert_int_equal(mount("none", f->root, "tmpfs", 0, NULL), 0);
         assert_int_equal(count_listed(f, "/"), 0);
         assert_ok(ufs_mkdir(f->ufs, "/d", NULL, &f->err), &f->err);
-        assert_int_equal(umount(f->root), 0); /* nobody keeps it busy */
-        assert_away(f, "is not mounted any more");
+        assert_int_equal(umount(f->root), 0); /* the driver does not keep it busy */
+        assert_unavailable(f, "is not mounted any more");
         assert_int_equal(count_raw(f->root), 1);
     }
 }
 
-static void what_is_absent_is_so_at_the_first_call_too(void **state)
+static void missing_path_is_not_found_on_the_first_call(void **state)
 {
     struct fixture *f = *state;
     struct ufs_writer *writer;
@@ -747,12 +747,12 @@ static void what_is_absent_is_so_at_the_first_call_too(void **state)
                      ALX_NOT_FOUND);
 }
 
-static void mount_memory(const struct fixture *f, const char *name)
+static void mount_tmpfs(const struct fixture *f, const char *name)
 {
     assert_int_equal(mount(name, outside(f, "/d"), "tmpfs", 0, "mode=0711"), 0);
 }
 
-static void what_is_mounted_below_the_root_is_part_of_the_store(void **state)
+static void submount_is_part_of_the_ufs(void **state)
 {
     struct fixture *f = *state;
     char covered[LIMIT_PATH_BYTES + 1];
@@ -760,14 +760,14 @@ static void what_is_mounted_below_the_root_is_part_of_the_store(void **state)
     struct ufs_writer *writer;
 
     if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
-        skip(); /* this user may mount nothing */
+        skip(); /* no permission to mount */
     }
     assert_ok(ufs_mkdir(f->ufs, "/d", NULL, &f->err), &f->err);
     put_file(f, "/d/early", "x");
     assert_int_equal(count_listed(f, "/d"), 1);
     assert_false(ufs_covered(f->ufs, covered));
-    mount_memory(f, "one");
-    assert_true(ufs_covered(f->ufs, covered)); /* before anybody asks for something in it */
+    mount_tmpfs(f, "one");
+    assert_true(ufs_covered(f->ufs, covered)); /* detected before any access below it */
     assert_string_equal(covered, "/d");
     ufs_end_cover(f->ufs, covered);
     assert_false(ufs_covered(f->ufs, covered));
@@ -775,32 +775,33 @@ static void what_is_mounted_below_the_root_is_part_of_the_store(void **state)
     assert_ok(ufs_mkdir(f->ufs, "/d/sub", NULL, &f->err), &f->err);
 
     for (unsigned removed = 0; removed < 2; removed++) {
-        assert_int_equal(umount(outside(f, "/d")), 0); /* nobody keeps it busy */
-        if (removed == 1) {                            /* by who unmounted it */
+        assert_int_equal(umount(outside(f, "/d")), 0); /* the driver does not keep it busy */
+        if (removed == 1) {                            /* the mount point is removed too */
             remove_tree(outside(f, "/d"));
         }
         assert_int_equal(ufs_stat(f->ufs, "/d/early", &status, &f->err), ALX_UNAVAILABLE);
         assert_int_equal(ufs_stat(f->ufs, "/d/sub/late", &status, &f->err), ALX_UNAVAILABLE);
         assert_non_null(strstr(f->err.message, "/d is not mounted any more"));
-        assert_int_equal(ufs_list(f->ufs, "/d", note_entry, NULL, &f->err), ALX_UNAVAILABLE);
+        assert_int_equal(ufs_list(f->ufs, "/d", record_entry, NULL, &f->err), ALX_UNAVAILABLE);
         assert_int_equal(ufs_create(f->ufs, "/d/sub/new", NULL, &writer, &f->err), ALX_UNAVAILABLE);
         assert_int_equal(count_listed(f, "/"), 1);
         assert_int_equal(ufs_stat(f->ufs, "/other", &status, &f->err), ALX_NOT_FOUND);
         assert_int_equal(mkdir(outside(f, "/d"), 0755), removed == 1 ? 0 : -1);
-        mount_memory(f, "two");
+        mount_tmpfs(f, "two");
         assert_int_equal(count_listed(f, "/d"), 0);
     }
 }
 
-/* As each start meets it with shares that are mounted on demand: what was known there before lies in them. */
-static void what_is_mounted_where_nothing_was_found_covers_nothing(void **state)
+/* This happens at every start with automounted shares: the entries known from earlier runs are in
+ * the share, not under it. */
+static void mount_over_no_known_entries_covers_nothing(void **state)
 {
     struct fixture *f = *state;
     char covered[LIMIT_PATH_BYTES + 1];
     struct ufs_status status;
 
     if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
-        skip(); /* this user may mount nothing */
+        skip(); /* no permission to mount */
     }
     put_dir(f, "/d");
     put_dir(f, "/e");
@@ -809,7 +810,7 @@ static void what_is_mounted_where_nothing_was_found_covers_nothing(void **state)
     assert_int_equal(count_listed(f, "/d"), 0);
     assert_int_equal(ufs_stat(f->ufs, "/d/file", &status, &f->err), ALX_NOT_FOUND);
     for (unsigned seen_by_call = 0; seen_by_call < 2; seen_by_call++) {
-        mount_memory(f, seen_by_call ? "two" : "one");
+        mount_tmpfs(f, seen_by_call ? "two" : "one");
         put_dir(f, "/d/sub");
         assert_int_equal(mount("deep", outside(f, "/d/sub"), "tmpfs", 0, NULL), 0);
         put_file(f, "/d/sub/file", "x");
@@ -817,18 +818,18 @@ static void what_is_mounted_where_nothing_was_found_covers_nothing(void **state)
             assert_ok(ufs_stat(f->ufs, "/d/sub/file", &status, &f->err), &f->err);
         }
         assert_false(ufs_covered(f->ufs, covered));
-        if (!seen_by_call) { /* nobody has used them */
+        if (!seen_by_call) { /* the driver has not used these mounts */
             assert_int_equal(umount2(outside(f, "/d"), MNT_DETACH), 0);
             assert_false(ufs_covered(f->ufs, covered));
         }
     }
-    /* By now something was. */
-    mount_memory(f, "three");
+    /* By now the driver has found an entry in "/d". */
+    mount_tmpfs(f, "three");
     assert_true(ufs_covered(f->ufs, covered));
     assert_string_equal(covered, "/d");
     ufs_end_cover(f->ufs, covered);
     assert_false(ufs_covered(f->ufs, covered));
-    /* One name is enough, and it may have come with its directory. */
+    /* One entry is enough, even if it arrived by a rename of its directory. */
     assert_ok(ufs_stat(f->ufs, "/e/file", &status, &f->err), &f->err);
     assert_ok(ufs_rename(f->ufs, "/e", "/f", &f->err), &f->err);
     assert_int_equal(mount("none", outside(f, "/f"), "tmpfs", 0, NULL), 0);
@@ -839,15 +840,15 @@ static void what_is_mounted_where_nothing_was_found_covers_nothing(void **state)
     assert_int_equal(umount2(outside(f, "/d"), MNT_DETACH), 0);
 }
 
-/* So many directories that no more than the upper ones are told apart. */
-static void more_directories_than_are_remembered_count_as_what_is_above_them(void **state)
+/* With this many directories, the driver tracks only the upper levels. */
+static void untracked_directories_count_as_their_ancestor(void **state)
 {
     struct fixture *f = *state;
     struct local_ufs *ufs = container_of(f->ufs, struct local_ufs, base);
     char covered[LIMIT_PATH_BYTES + 1], path[64];
 
     if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
-        skip(); /* this user may mount nothing */
+        skip(); /* no permission to mount */
     }
     put_dir(f, "/d");
     put_dir(f, "/e");
@@ -857,7 +858,7 @@ static void more_directories_than_are_remembered_count_as_what_is_above_them(voi
         (void)snprintf(path, sizeof(path), "/e/%u", i);
         local_mount_found(ufs, path);
     }
-    mount_memory(f, "one");
+    mount_tmpfs(f, "one");
     assert_false(ufs_covered(f->ufs, covered));
     assert_int_equal(mount("none", outside(f, "/e/sub"), "tmpfs", 0, NULL), 0);
     assert_true(ufs_covered(f->ufs, covered));
@@ -866,15 +867,16 @@ static void more_directories_than_are_remembered_count_as_what_is_above_them(voi
     assert_int_equal(umount(outside(f, "/d")), 0);
 }
 
-/* As those of autofs, and of NFS servers with several file systems. That of debugfs is the one that every kernel has. */
-static void what_is_mounted_on_demand_comes_back(void **state)
+/* Automounts, as with autofs or NFS servers that export several file systems. The test uses the one
+ * in debugfs because every kernel has it. */
+static void automount_is_triggered_again(void **state)
 {
     struct fixture *f = *state;
     enum alx_code before, after = ALX_INTERNAL;
     struct ufs_status status = {0};
 
     if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
-        skip(); /* this user may mount nothing */
+        skip(); /* no permission to mount */
     }
     assert_ok(ufs_mkdir(f->ufs, "/d", NULL, &f->err), &f->err);
     if (mount("none", outside(f, "/d"), "debugfs", 0, NULL) != 0) {
@@ -885,16 +887,16 @@ static void what_is_mounted_on_demand_comes_back(void **state)
     if (unmounted) {
         after = ufs_stat(f->ufs, "/d/tracing", &status, &f->err);
     }
-    /* Before anything can fail: who cleans up removes what is in the store. */
+    /* Unmount before any assertion can fail, since teardown deletes everything in the UFS. */
     assert_int_equal(umount2(outside(f, "/d"), MNT_DETACH), 0);
     if (before != ALX_OK || !unmounted) {
-        skip(); /* this kernel mounts nothing there */
+        skip(); /* this kernel has no automount there */
     }
     assert_ok(after, &f->err);
     assert_int_equal(status.type, UFS_DIRECTORY);
 }
 
-static bool note_length(void *context, const char *name, const struct ufs_status *status)
+static bool record_length(void *context, const char *name, const struct ufs_status *status)
 {
     if (strcmp(name, "one") == 0) {
         *(uint64_t *)context = status->length_bytes;
@@ -902,8 +904,8 @@ static bool note_length(void *context, const char *name, const struct ufs_status
     return true;
 }
 
-/* As container runtimes do with single files. */
-static void a_file_that_is_mounted_is_listed_as_it_is_now(void **state)
+/* Container runtimes bind-mount single files like this. */
+static void bind_mounted_file_is_listed_with_current_status(void **state)
 {
     struct fixture *f = *state;
     struct ufs_status status;
@@ -911,7 +913,7 @@ static void a_file_that_is_mounted_is_listed_as_it_is_now(void **state)
     char other[PATH_MAX];
 
     if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
-        skip(); /* this user may mount nothing */
+        skip(); /* no permission to mount */
     }
     put_file(f, "/one", "");
     put_file(f, "/other", "x");
@@ -920,21 +922,21 @@ static void a_file_that_is_mounted_is_listed_as_it_is_now(void **state)
     assert_ok(ufs_stat(f->ufs, "/one", &status, &f->err), &f->err);
     assert_int_equal(status.length_bytes, 1);
     put_file(f, "/other", "longer");
-    assert_ok(ufs_list(f->ufs, "/", note_length, &length_bytes, &f->err), &f->err);
-    /* It is no directory, and not away. */
-    enum alx_code listed = ufs_list(f->ufs, "/one", note_length, &length_bytes, &f->err);
+    assert_ok(ufs_list(f->ufs, "/", record_length, &length_bytes, &f->err), &f->err);
+    /* A mounted file is not a directory, and must not be reported as unavailable. */
+    enum alx_code listed = ufs_list(f->ufs, "/one", record_length, &length_bytes, &f->err);
     enum alx_code below = ufs_stat(f->ufs, "/one/below", &status, &f->err);
     assert_int_equal(umount(outside(f, "/one")), 0);
     assert_int_equal(length_bytes, 6);
     assert_int_equal(listed, ALX_NOT_FOUND);
     assert_int_equal(below, ALX_NOT_FOUND);
-    assert_int_equal(ufs_list(f->ufs, "/one", note_length, &length_bytes, &f->err),
+    assert_int_equal(ufs_list(f->ufs, "/one", record_length, &length_bytes, &f->err),
                      ALX_UNAVAILABLE);
 }
 
-#define NO_JAIL 1 /* a container may refuse another /proc */
+#define NO_JAIL 1 /* a container may not allow mounting /proc */
 
-/* 0: as it should be; else which step failed. */
+/* Return 0 on success, or the number of the step that failed. */
 static int use_in_jail(const char *jail)
 {
     struct ufs_status status;
@@ -955,14 +957,14 @@ static int use_in_jail(const char *jail)
     return ufs_stat(ufs, "/d", &status, &err) == ALX_UNAVAILABLE ? 0 : 4;
 }
 
-/* The kernel's list lacks the file system that has the root directory of such a process. */
-static void a_share_that_is_away_is_missed_in_a_chroot_too(void **state)
+/* In a chroot, the kernel's mount table omits the file system that holds the root directory. */
+static void unmounted_share_is_detected_in_a_chroot(void **state)
 {
     struct fixture *f = *state;
     int status;
 
     if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
-        skip(); /* this user may mount nothing */
+        skip(); /* no permission to mount */
     }
     assert_int_equal(mkdir(outside(f, "/proc"), 0755), 0);
     assert_int_equal(mkdir(outside(f, "/store"), 0755), 0);
@@ -973,7 +975,7 @@ static void a_share_that_is_away_is_missed_in_a_chroot_too(void **state)
         _exit(use_in_jail(f->root));
     }
     assert_int_equal(waitpid(child, &status, 0), child);
-    (void)umount2(outside(f, "/store"), MNT_DETACH); /* where the child did not come so far */
+    (void)umount2(outside(f, "/store"), MNT_DETACH); /* in case the child exited early */
     (void)umount2(outside(f, "/proc"), MNT_DETACH);
     if (WIFEXITED(status) && WEXITSTATUS(status) == NO_JAIL) {
         skip();
@@ -981,8 +983,8 @@ static void a_share_that_is_away_is_missed_in_a_chroot_too(void **state)
     assert_int_equal(status, 0);
 }
 
-/* A power cut, or kill -9, while a file is written: its directory can still be deleted. */
-static void leftovers_of_a_dead_writer_do_not_keep_a_directory(void **state)
+/* After a power failure or kill -9 during a write, the directory can still be deleted. */
+static void leftovers_of_a_dead_writer_do_not_block_rmdir(void **state)
 {
     struct fixture *f = *state;
     int wait_status;
@@ -1002,7 +1004,7 @@ static void leftovers_of_a_dead_writer_do_not_keep_a_directory(void **state)
     assert_int_equal(count_raw(f->root), 0);
 }
 
-static void a_living_writer_keeps_its_directory(void **state)
+static void live_writer_blocks_rmdir(void **state)
 {
     struct fixture *f = *state;
     struct ufs_writer *writer;
@@ -1014,7 +1016,7 @@ static void a_living_writer_keeps_its_directory(void **state)
     assert_content(f, "/d/a", "x");
 }
 
-/* In @out: "/d/.alluxio_tmp.0123456789abcdef" */
+/* Store a path such as "/d/.alluxio_tmp.0123456789abcdef" in @out. */
 static void temporary_path(const char *directory, char out[64])
 {
     char name[UFS_TEMPORARY_BYTES];
@@ -1041,14 +1043,14 @@ static void a_file_with_a_temporary_name_is_hidden_until_it_is_renamed(void **st
     assert_int_equal(count_raw(outside(f, "/d")), 1);
 }
 
-static void leftovers_go_when_their_directory_is_listed_later(void **state)
+static void listing_removes_old_leftovers(void **state)
 {
     struct fixture *f = *state;
     struct ufs_writer *writer;
     char path[64];
     int fd;
 
-    assert_ok(ufs_create(f->ufs, "/d/a", NULL, &writer, &f->err), &f->err); /* it lives */
+    assert_ok(ufs_create(f->ufs, "/d/a", NULL, &writer, &f->err), &f->err); /* a live writer */
     temporary_path("/d", path);
     fd = open(outside(f, path), O_WRONLY | O_CREAT, 0600);
     assert_true(fd >= 0);
@@ -1066,7 +1068,7 @@ static void leftovers_go_when_their_directory_is_listed_later(void **state)
     assert_int_equal(count_listed(f, "/d"), 1);
 }
 
-static void a_file_with_a_temporary_name_does_not_keep_its_directory(void **state)
+static void temporary_file_does_not_block_rmdir(void **state)
 {
     struct fixture *f = *state;
 
@@ -1088,7 +1090,7 @@ static void a_file_with_a_temporary_name_does_not_keep_its_directory(void **stat
     }
 }
 
-/* For the rest of this process, as a container runtime does that was made before Linux 5.6. */
+/* Block openat2() for the rest of this process, like container runtimes that predate Linux 5.6. */
 static void refuse_openat2(void)
 {
     struct sock_filter filter[] = {
@@ -1109,56 +1111,56 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
-        TEST(shows_a_file_as_it_is),
+        TEST(stat_reports_file_attributes),
         TEST(shows_a_directory_without_length_and_hash),
         TEST(the_content_hash_changes_with_a_same_length_overwrite),
-        TEST(what_is_absent_is_not_found),
+        TEST(missing_path_is_not_found),
         TEST(lists_files_and_directories),
-        TEST(a_listing_stops_when_told),
+        TEST(visitor_can_stop_a_listing),
         TEST(lists_each_of_a_hundred_thousand_entries_once),
-        TEST(entries_that_vanish_meanwhile_are_left_out),
+        TEST(entries_deleted_during_a_listing_are_skipped),
         TEST(special_files_are_refused_and_left_out_of_listings),
         TEST(links_are_shown_as_links),
-        TEST(no_path_leads_through_a_link),
-        TEST(the_root_may_lie_behind_a_link),
-        TEST(deleting_a_link_leaves_what_it_points_to),
+        TEST(links_in_paths_are_not_followed),
+        TEST(root_may_be_a_link),
+        TEST(deleting_a_link_keeps_its_target),
         TEST(makes_links),
         TEST(a_link_has_attributes_of_its_own),
-        TEST(a_link_left_half_made_is_no_obstacle),
-        TEST(refused_access_says_so_and_names_the_user),
-        TEST(an_entry_that_cannot_be_read_fails_the_listing_by_name),
+        TEST(leftover_temporary_link_does_not_block_rmdir),
+        TEST(permission_error_names_the_user),
+        TEST(listing_error_names_the_unreadable_entry),
         TEST(makes_directories_with_their_parents),
-        TEST(a_directory_cannot_take_a_files_name_or_lie_below_one),
+        TEST(mkdir_fails_on_or_below_a_file),
         TEST(deletes_files_and_empty_directories_only),
         TEST(rename_replaces_a_file),
-        TEST(rename_of_a_directory_takes_its_children_along),
+        TEST(directory_rename_moves_its_children),
         TEST(rename_refuses_what_rename2_refuses),
         TEST(sets_mode_and_time),
-        TEST(gives_set_id_bits_only_with_the_owner_they_act_for),
-        TEST(sets_the_owner_where_privilege_allows_and_goes_on_where_not),
+        TEST(set_id_bits_require_setting_the_owner),
+        TEST(setting_the_owner_is_best_effort),
         TEST(a_mode_that_cannot_be_set_is_an_error),
         TEST(space_is_that_of_the_file_system),
         TEST(names_of_255_bytes_work_everywhere),
         TEST(a_path_of_4095_bytes_works_everywhere),
-        TEST(a_root_made_again_is_found_again),
-        TEST(a_file_system_mounted_over_the_root_is_the_one_that_is_used),
-        TEST(what_is_absent_is_so_at_the_first_call_too),
-        TEST(what_is_mounted_below_the_root_is_part_of_the_store),
-        TEST(what_is_mounted_where_nothing_was_found_covers_nothing),
-        TEST(more_directories_than_are_remembered_count_as_what_is_above_them),
-        TEST(what_is_mounted_on_demand_comes_back),
-        TEST(a_file_that_is_mounted_is_listed_as_it_is_now),
-        TEST(a_share_that_is_away_is_missed_in_a_chroot_too),
-        TEST(leftovers_of_a_dead_writer_do_not_keep_a_directory),
-        TEST(leftovers_go_when_their_directory_is_listed_later),
-        TEST(a_living_writer_keeps_its_directory),
+        TEST(recreated_root_is_found),
+        TEST(uses_a_file_system_mounted_over_the_root),
+        TEST(missing_path_is_not_found_on_the_first_call),
+        TEST(submount_is_part_of_the_ufs),
+        TEST(mount_over_no_known_entries_covers_nothing),
+        TEST(untracked_directories_count_as_their_ancestor),
+        TEST(automount_is_triggered_again),
+        TEST(bind_mounted_file_is_listed_with_current_status),
+        TEST(unmounted_share_is_detected_in_a_chroot),
+        TEST(leftovers_of_a_dead_writer_do_not_block_rmdir),
+        TEST(listing_removes_old_leftovers),
+        TEST(live_writer_blocks_rmdir),
         TEST(a_file_with_a_temporary_name_is_hidden_until_it_is_renamed),
-        TEST(a_file_with_a_temporary_name_does_not_keep_its_directory),
+        TEST(temporary_file_does_not_block_rmdir),
     };
 
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
 
     refuse_openat2();
-    cmocka_set_skip_filter("lists_each_of_a_hundred_thousand_entries_once"); /* it takes seconds */
+    cmocka_set_skip_filter("lists_each_of_a_hundred_thousand_entries_once"); /* too slow */
     return failed + cmocka_run_group_tests_name("without openat2(2)", tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* The local driver's readers and writers. */
+/* Tests for the local driver's readers and writers. */
 #include "ufs_fixture.h"
 
 #include <pthread.h>
@@ -88,9 +88,9 @@ static void a_sparse_file_of_100_gib_is_read_at_its_far_end(void **state)
     ufs_reader_close(reader);
 }
 
-#define BEHIND 64u
+#define GUARD_BYTES 64u
 
-/* A file that is on the disk and not in memory, where the file system allows that. */
+/* Create a file and drop it from the page cache, if the file system allows that. */
 static void put_cold(struct fixture *f, const char *path, size_t bytes)
 {
     int fd = open(outside(f, path), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
@@ -114,27 +114,28 @@ static void check_piece(const uint8_t *data, size_t from, size_t bytes)
     }
 }
 
-static void what_is_read_once_is_the_same_at_every_size(void **state)
+static void pread_once_is_correct_at_every_size(void **state)
 {
     static const size_t sizes[] = {0, 1, 511, 4095, 4096, 4097, 112640, (3u << 20) + 7};
     struct fixture *f = *state;
 
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
-        size_t size = sizes[i], room = size / IO_MEMORY_ALIGN * IO_MEMORY_ALIGN + IO_MEMORY_ALIGN;
-        uint8_t *data = io_memory_new(room + BEHIND), behind[BEHIND];
+        size_t size = sizes[i],
+               capacity = size / IO_MEMORY_ALIGN * IO_MEMORY_ALIGN + IO_MEMORY_ALIGN;
+        uint8_t *data = io_memory_new(capacity + GUARD_BYTES), guard[GUARD_BYTES];
         struct ufs_reader *reader;
         size_t bytes = 99;
 
         put_cold(f, "/a", size);
         assert_ok(ufs_open_reader(f->ufs, "/a", &reader, &f->err), &f->err);
-        memset(data, 0xee, room + BEHIND);
-        memset(behind, 0xee, BEHIND);
+        memset(data, 0xee, capacity + GUARD_BYTES);
+        memset(guard, 0xee, GUARD_BYTES);
         assert_ok(ufs_pread_once(reader, data, size, 0, &bytes, &f->err), &f->err);
         assert_int_equal(bytes, size);
         check_piece(data, 0, size);
-        assert_memory_equal(data + room, behind, BEHIND);
-        /* More than there is; then a piece that lies anywhere, as others read it. */
-        assert_ok(ufs_pread_once(reader, data, room, 0, &bytes, &f->err), &f->err);
+        assert_memory_equal(data + capacity, guard, GUARD_BYTES);
+        /* Read past the end of the file, then read an unaligned range with ufs_pread(). */
+        assert_ok(ufs_pread_once(reader, data, capacity, 0, &bytes, &f->err), &f->err);
         assert_int_equal(bytes, size);
         check_piece(data, 0, size);
         assert_ok(ufs_pread(reader, data + 3, size / 2, size / 3, &bytes, &f->err), &f->err);
@@ -145,8 +146,8 @@ static void what_is_read_once_is_the_same_at_every_size(void **state)
     }
 }
 
-/* A file that has grown since it was looked at: what is beyond the asked bytes is not counted. */
-static void a_longer_file_gives_no_more_than_was_asked_for(void **state)
+/* If the file has grown since its stat, bytes beyond the requested range are not counted. */
+static void pread_once_returns_no_more_than_requested(void **state)
 {
     struct fixture *f = *state;
     uint8_t *data = io_memory_new(IO_MEMORY_ALIGN);
@@ -162,8 +163,8 @@ static void a_longer_file_gives_no_more_than_was_asked_for(void **state)
     free(data);
 }
 
-/* A limit of the process does what a full disk does: some of it is written, and then no more. */
-static void what_does_not_fit_leaves_the_file_as_it_was(void **state)
+/* RLIMIT_FSIZE simulates a full disk: a partial write, then an error. */
+static void failed_append_is_rolled_back(void **state)
 {
     struct fixture *f = *state;
     struct ufs_status known, status;
@@ -184,7 +185,7 @@ static void what_does_not_fit_leaves_the_file_as_it_was(void **state)
     assert_int_equal(sigaction(SIGXFSZ, &before, NULL), 0);
     assert_ok(ufs_stat(f->ufs, "/a", &status, &f->err), &f->err);
     assert_int_equal(status.length_bytes, 100000);
-    /* The time is another one: to put more there, look at the file again. */
+    /* The mtime has changed, so the next append needs a fresh status. */
     assert_int_equal(ufs_append(f->ufs, "/a", &known, data, 1, UFS_TIME_UNCHANGED, &known, &f->err),
                      ALX_FAILED_PRECONDITION);
     assert_ok(ufs_append(f->ufs, "/a", &status, data, 1, UFS_TIME_UNCHANGED, &known, &f->err),
@@ -249,7 +250,7 @@ static void one_reader_serves_many_threads(void **state)
     ufs_reader_close(reader);
 }
 
-static void a_file_appears_whole_at_commit_with_its_attributes(void **state)
+static void commit_publishes_data_and_attributes_atomically(void **state)
 {
     const struct ufs_attributes attributes = {NULL, NULL, 0711, 1234567890123456789};
     struct fixture *f = *state;
@@ -266,7 +267,7 @@ static void a_file_appears_whole_at_commit_with_its_attributes(void **state)
     assert_int_equal(committed.length_bytes, 11);
     assert_int_equal(committed.mode, 0711);
     assert_int_equal(committed.mtime_ns, 1234567890123456789);
-    /* What commit said is what a later look says. */
+    /* The status that the commit returned matches a later stat. */
     assert_ok(ufs_stat(f->ufs, "/x/y/a", &seen, &f->err), &f->err);
     assert_string_equal(committed.content_hash, seen.content_hash);
     assert_int_equal(count_raw(outside(f, "/x/y")), 1);
@@ -314,7 +315,7 @@ static void a_file_cannot_take_a_directorys_name(void **state)
     put_dir(f, "/d");
     assert_int_equal(ufs_create(f->ufs, "/d", NULL, &writer, &f->err), ALX_ALREADY_EXISTS);
     assert_int_equal(f->err.posix, EISDIR);
-    /* Also not when the directory comes while the file is written. */
+    /* The same holds if the directory appears during the write. */
     writer = start_file(f, "/e", "x");
     put_dir(f, "/e");
     assert_int_not_equal(ufs_commit(writer, NULL, &f->err), ALX_OK);
@@ -332,7 +333,7 @@ static void a_file_below_a_file_is_refused(void **state)
     assert_int_equal(f->err.posix, ENOTDIR);
 }
 
-static void a_directory_that_goes_away_fails_the_commit(void **state)
+static void commit_fails_when_the_directory_is_deleted(void **state)
 {
     struct fixture *f = *state;
     struct ufs_writer *writer = start_file(f, "/d/a", "x");
@@ -360,15 +361,15 @@ static void a_full_disk_fails_the_write_and_leaves_nothing(void **state)
     enum alx_code again = ufs_write(writer, data, 1, &f->err);
     enum alx_code committed = ufs_commit(writer, NULL, &f->err);
     size_t left = count_raw(outside(f, "/small"));
-    bool rescued = ufs_create(f->ufs, "/small/b", NULL, &writer, &f->err) == ALX_OK &&
-                   ufs_write(writer, data, sizeof(data), &f->err) == ALX_OK &&
-                   ufs_commit(writer, NULL, &f->err) == ALX_OK;
+    bool recovered = ufs_create(f->ufs, "/small/b", NULL, &writer, &f->err) == ALX_OK &&
+                     ufs_write(writer, data, sizeof(data), &f->err) == ALX_OK &&
+                     ufs_commit(writer, NULL, &f->err) == ALX_OK;
     assert_int_equal(umount(outside(f, "/small")), 0);
     assert_int_equal(code, ALX_RESOURCE_EXHAUSTED);
-    assert_int_equal(again, ALX_RESOURCE_EXHAUSTED); /* it does not go on with a hole in the file */
+    assert_int_equal(again, ALX_RESOURCE_EXHAUSTED); /* continuing would leave a hole in the file */
     assert_int_equal(committed, ALX_RESOURCE_EXHAUSTED);
     assert_int_equal(left, 0);
-    assert_true(rescued);
+    assert_true(recovered);
 }
 
 int main(void)
@@ -379,18 +380,18 @@ int main(void)
         TEST(a_reader_sees_its_file_after_it_was_replaced),
         TEST(a_directory_cannot_be_read_as_a_file),
         TEST(a_sparse_file_of_100_gib_is_read_at_its_far_end),
-        TEST(what_is_read_once_is_the_same_at_every_size),
-        TEST(a_longer_file_gives_no_more_than_was_asked_for),
+        TEST(pread_once_is_correct_at_every_size),
+        TEST(pread_once_returns_no_more_than_requested),
         TEST(one_reader_serves_many_threads),
-        TEST(a_file_appears_whole_at_commit_with_its_attributes),
+        TEST(commit_publishes_data_and_attributes_atomically),
         TEST(a_file_without_a_mode_gets_0644),
         TEST(an_aborted_file_leaves_nothing_and_the_old_one_in_place),
         TEST(two_writers_of_one_name_do_not_mix),
         TEST(a_file_cannot_take_a_directorys_name),
         TEST(a_file_below_a_file_is_refused),
-        TEST(a_directory_that_goes_away_fails_the_commit),
+        TEST(commit_fails_when_the_directory_is_deleted),
         TEST(a_full_disk_fails_the_write_and_leaves_nothing),
-        TEST(what_does_not_fit_leaves_the_file_as_it_was),
+        TEST(failed_append_is_rolled_back),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* What the local driver hears of others' changes, wherever their directories move meanwhile. */
+/* Tests for the local driver's notifications of external changes, also while directories move. */
 #include "ufs_fixture.h"
 
 #include <sched.h>
@@ -9,21 +9,21 @@
 #define DEADLINE_MS 60000u
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
-/* What a test waits for, or what must not come. */
+/* The event that a test waits for, and whether a forbidden one arrived. */
 struct expected {
     const char *directory, *name;
-    bool heard, tree, hidden;
+    bool received, tree, hidden;
 };
 
-static void hear(void *context, const struct ufs_event *news)
+static void on_event(void *context, const struct ufs_event *event)
 {
     struct expected *expected = context;
 
-    expected->hidden = expected->hidden || strstr(news->name, ".alluxio_tmp.") != NULL;
-    if (strcmp(news->directory, expected->directory) == 0 &&
-        strcmp(news->name, expected->name) == 0) {
-        expected->heard = true;
-        expected->tree = expected->tree || news->tree;
+    expected->hidden = expected->hidden || strstr(event->name, ".alluxio_tmp.") != NULL;
+    if (strcmp(event->directory, expected->directory) == 0 &&
+        strcmp(event->name, expected->name) == 0) {
+        expected->received = true;
+        expected->tree = expected->tree || event->tree;
     }
 }
 
@@ -41,16 +41,16 @@ static struct expected wait_for(struct fixture *f, struct ufs_watch *watch, cons
     struct expected expected = {.directory = directory, .name = name};
     uint64_t end_ms = clock_mono_ms(clock_real()) + DEADLINE_MS;
 
-    while (!expected.heard) {
+    while (!expected.received) {
         if (clock_mono_ms(clock_real()) > end_ms) {
-            fail_msg("nothing was heard of %s in %s", name, directory);
+            fail_msg("no event for %s in %s", name, directory);
         }
-        assert_ok(ufs_watch_wait(watch, 10, hear, &expected, &f->err), &f->err);
+        assert_ok(ufs_watch_wait(watch, 10, on_event, &expected, &f->err), &f->err);
     }
     return expected;
 }
 
-/* The code with which the watch ends. */
+/* Wait for the watch to fail, and return the error code. */
 static enum alx_code wait_for_end(struct fixture *f, struct ufs_watch *watch)
 {
     struct expected expected = {.directory = "", .name = ""};
@@ -58,12 +58,12 @@ static enum alx_code wait_for_end(struct fixture *f, struct ufs_watch *watch)
     enum alx_code code = ALX_OK;
 
     while (code == ALX_OK && clock_mono_ms(clock_real()) < end_ms) {
-        code = ufs_watch_wait(watch, 10, hear, &expected, &f->err);
+        code = ufs_watch_wait(watch, 10, on_event, &expected, &f->err);
     }
     return code;
 }
 
-static void hears_every_kind_of_change(void **state)
+static void reports_every_kind_of_change(void **state)
 {
     struct fixture *f = *state;
     struct ufs_watch *watch;
@@ -87,7 +87,7 @@ static void hears_every_kind_of_change(void **state)
     ufs_watch_close(watch);
 }
 
-static void hears_what_happens_in_directories_that_came_or_moved(void **state)
+static void reports_changes_in_new_and_moved_directories(void **state)
 {
     struct fixture *f = *state;
     struct ufs_watch *watch;
@@ -108,13 +108,14 @@ static void hears_what_happens_in_directories_that_came_or_moved(void **state)
     ufs_watch_close(watch);
 }
 
-static unsigned step(unsigned *seed, unsigned below)
+static unsigned next_random(unsigned *seed, unsigned below)
 {
     *seed = *seed * 1103515245u + 12345u;
     return (*seed >> 16) % below;
 }
 
-/* Moves run ahead of what is heard, so that a path may lead to another directory by then. */
+/* Renames outpace event processing, so a path may refer to another directory by the time its event
+ * is read. */
 static void no_directory_is_lost_among_many_moves(void **state)
 {
     static const char *const places[] = {"/a",   "/b",   "/c",   "/a/a", "/a/b",
@@ -128,21 +129,22 @@ static void no_directory_is_lost_among_many_moves(void **state)
         unsigned random = seed;
 
         for (unsigned i = 0; i < 60; i++) {
-            const char *from = outside(f, places[step(&random, count)]);
-            const char *to = outside(f, places[step(&random, count)]);
+            const char *from = outside(f, places[next_random(&random, count)]);
+            const char *to = outside(f, places[next_random(&random, count)]);
 
-            (void)mkdir(from, 0755); /* each may fail: it only stirs */
+            (void)mkdir(from, 0755); /* random churn; any call may fail */
             (void)rename(from, to);
-            if (step(&random, 4) == 0) {
+            if (next_random(&random, 4) == 0) {
                 (void)rmdir(to);
             }
-            if (step(&random, 8) == 0 && ufs_watch_wait(watch, 0, hear, &any, &f->err) != ALX_OK) {
+            if (next_random(&random, 8) == 0 &&
+                ufs_watch_wait(watch, 0, on_event, &any, &f->err) != ALX_OK) {
                 assert_int_equal(f->err.code, ALX_ABORTED);
                 ufs_watch_close(watch);
                 watch = watch_all(f);
             }
         }
-        if (ufs_watch_wait(watch, 0, hear, &any, &f->err) != ALX_OK) {
+        if (ufs_watch_wait(watch, 0, on_event, &any, &f->err) != ALX_OK) {
             assert_int_equal(f->err.code, ALX_ABORTED);
             ufs_watch_close(watch);
             watch = watch_all(f);
@@ -161,7 +163,7 @@ static void no_directory_is_lost_among_many_moves(void **state)
     }
 }
 
-static void says_nothing_of_files_that_are_being_written_by_us(void **state)
+static void ignores_our_temporary_files(void **state)
 {
     struct fixture *f = *state;
     struct ufs_watch *watch = watch_all(f);
@@ -175,31 +177,31 @@ static void says_nothing_of_files_that_are_being_written_by_us(void **state)
     ufs_watch_close(watch);
 }
 
-static void says_when_it_may_have_missed_something(void **state)
+static void aborts_when_events_may_be_lost(void **state)
 {
     struct fixture *f = *state;
     struct ufs_watch *watch;
-    char away[80];
+    char moved_root[80];
 
     put_file(f, "/a", "1");
     put_file(f, "/b", "1");
     watch = watch_all(f);
     for (unsigned i = 0; i < 40000;
-         i++) { /* more than the kernel keeps; equal neighbours are one */
+         i++) { /* overflow the kernel's queue, which merges identical consecutive events */
         assert_int_equal(chmod(outside(f, i % 2 == 0 ? "/a" : "/b"), 0600 + i % 8), 0);
     }
     assert_int_equal(wait_for_end(f, watch), ALX_ABORTED);
     ufs_watch_close(watch);
     watch = watch_all(f);
-    (void)snprintf(away, sizeof(away), "%s-away", f->root);
-    assert_int_equal(rename(f->root, away), 0);
+    (void)snprintf(moved_root, sizeof(moved_root), "%s-away", f->root);
+    assert_int_equal(rename(f->root, moved_root), 0);
     enum alx_code code = wait_for_end(f, watch);
-    assert_int_equal(rename(away, f->root), 0);
+    assert_int_equal(rename(moved_root, f->root), 0);
     assert_int_equal(code, ALX_ABORTED);
     ufs_watch_close(watch);
 }
 
-static void refuses_a_file_system_that_does_not_tell_all(void **state)
+static void refuses_a_file_system_with_incomplete_events(void **state)
 {
     struct fixture *f = *state;
     struct ufs_watch *watch;
@@ -210,7 +212,7 @@ static void refuses_a_file_system_that_does_not_tell_all(void **state)
     ufs_close(ufs);
 }
 
-/* In a user namespace, which has a limit of its own. 77: it cannot be made here. */
+/* Run in a user namespace, which has its own watch limit. Return 77 if it cannot be created. */
 static int watch_with_too_few(struct fixture *f)
 {
     struct ufs_watch *watch;
@@ -225,7 +227,7 @@ static int watch_with_too_few(struct fixture *f)
     return ufs_watch_open(f->ufs, "/", &watch, &f->err) == ALX_RESOURCE_EXHAUSTED ? 0 : 1;
 }
 
-static void says_that_there_are_too_few_watches(void **state)
+static void fails_at_the_inotify_watch_limit(void **state)
 {
     struct fixture *f = *state;
     int status;
@@ -249,13 +251,13 @@ static void says_that_there_are_too_few_watches(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(hears_every_kind_of_change),
-        TEST(hears_what_happens_in_directories_that_came_or_moved),
+        TEST(reports_every_kind_of_change),
+        TEST(reports_changes_in_new_and_moved_directories),
         TEST(no_directory_is_lost_among_many_moves),
-        TEST(says_nothing_of_files_that_are_being_written_by_us),
-        TEST(says_when_it_may_have_missed_something),
-        TEST(refuses_a_file_system_that_does_not_tell_all),
-        TEST(says_that_there_are_too_few_watches),
+        TEST(ignores_our_temporary_files),
+        TEST(aborts_when_events_may_be_lost),
+        TEST(refuses_a_file_system_with_incomplete_events),
+        TEST(fails_at_the_inotify_watch_limit),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

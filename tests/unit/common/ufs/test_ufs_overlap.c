@@ -1,4 +1,4 @@
-/* Which mounts would show the same files. */
+/* Tests for detecting mounts that would expose the same files. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,7 +8,7 @@
 
 #include "common/ufs/ufs_overlap.h"
 
-static void places_are_told_apart_by_their_servers_not_by_their_spelling(void **state)
+static void overlap_depends_on_the_server_not_the_spelling(void **state)
 {
     static const struct {
         const char *uri, *endpoint, *other_uri, *other_endpoint;
@@ -46,7 +46,7 @@ static void places_are_told_apart_by_their_servers_not_by_their_spelling(void **
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(places_are_told_apart_by_their_servers_not_by_their_spelling),
+        cmocka_unit_test(overlap_depends_on_the_server_not_the_spelling),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,13 +1,13 @@
-/* What every driver does, whatever its store is. Without arguments the store is a local directory. Any
- * other one is named as in a mount, and the tests work in a new directory below it:
+/* Conformance tests for all UFS drivers. Without arguments the UFS is a local directory. Any other
+ * UFS is specified as for a mount, and the tests work in a new directory below it:
  *
  *   ufs_test_ufs_suite [--few] [--made-by URI] URI [KEY=VALUE ...]
  *
- * --few: for a slow store whose pages an option makes shorter, a directory of 120 names instead of 2,500,
- * and fewer reads.
+ * --few lists 120 names instead of 2,500 and does fewer reads. It is for a slow UFS whose page size
+ * has been reduced by an option.
  *
- * What a store cannot do (ufs_capabilities()) is left out. One that is only read needs --made-by: another
- * URI of the same directory, by which the files are made. */
+ * Features that the UFS lacks (ufs_capabilities()) are skipped. A read-only UFS needs --made-by:
+ * another URI of the same directory, through which the files are created. */
 #include "ufs_fixture.h"
 
 #include <pthread.h>
@@ -20,18 +20,18 @@
 
 #define OPTIONS_MAX 32u
 #define THREADS 16u
-#define LISTED 2500u /* more than two pages of S3 */
+#define LISTED 2500u /* more than two S3 listing pages */
 #define FEW 120u
-#define LARGE_BYTES 18000001u   /* three parts of an upload, the last one short */
-#define PIECE_BYTES 1000003u    /* neither a page nor a part */
-#define HOUR_NS 3600000000000ll /* clocks of stores differ */
+#define LARGE_BYTES 18000001u   /* three upload parts, the last one short */
+#define PIECE_BYTES 1000003u    /* not aligned to pages or parts */
+#define HOUR_NS 3600000000000ll /* tolerance for the UFS's clock skew */
 
 static struct suite {
     const char *uri;
     struct ufs_option options[OPTIONS_MAX];
     size_t option_count;
     struct ufs *ufs;
-    struct ufs *maker; /* makes the files; mostly the same */
+    struct ufs *creator; /* creates the files; usually the same as @ufs */
     const struct ufs_capabilities *can;
     char base[64];
     unsigned listed;
@@ -40,7 +40,8 @@ static struct suite {
 
 #define ASSERT_OK(call) assert_ok(call, &suite.err)
 
-/* Below the directory of the tests; valid until the eighth call after this one. */
+/* Return @path below the test directory. The result is valid until the eighth call after this
+ * one. */
 static const char *at(const char *path)
 {
     static char buffers[8][LIMIT_PATH_BYTES + 1];
@@ -51,25 +52,25 @@ static const char *at(const char *path)
     return buffer;
 }
 
-/* --- Content that tells its place and its version --- */
+/* --- Test data that encodes its offset and version --- */
 
 static void fill(uint8_t *data, size_t bytes, uint64_t offset, unsigned version)
 {
     for (size_t i = 0; i < bytes; i++) {
-        uint64_t place = offset + i;
+        uint64_t position = offset + i;
 
-        data[i] = (uint8_t)(place ^ (place >> 8) * 7 ^ (place >> 16) * 13 ^ version * 29);
+        data[i] = (uint8_t)(position ^ (position >> 8) * 7 ^ (position >> 16) * 13 ^ version * 29);
     }
 }
 
 static bool is_version(const uint8_t *data, size_t bytes, uint64_t offset, unsigned version)
 {
-    uint8_t *right = malloc(bytes + 1);
+    uint8_t *expected = malloc(bytes + 1);
 
-    assert_non_null(right);
-    fill(right, bytes, offset, version);
-    bool same = memcmp(data, right, bytes) == 0;
-    free(right);
+    assert_non_null(expected);
+    fill(expected, bytes, offset, version);
+    bool same = memcmp(data, expected, bytes) == 0;
+    free(expected);
     return same;
 }
 
@@ -89,11 +90,11 @@ static enum alx_code write_version(struct ufs_writer *writer, size_t bytes, unsi
     return code;
 }
 
-static enum alx_code make(const char *path, size_t bytes, unsigned version, struct ufs_status *out,
-                          struct alx_error *err)
+static enum alx_code create_file(const char *path, size_t bytes, unsigned version,
+                                 struct ufs_status *out, struct alx_error *err)
 {
     struct ufs_writer *writer;
-    enum alx_code code = ufs_create(suite.maker, path, NULL, &writer, err);
+    enum alx_code code = ufs_create(suite.creator, path, NULL, &writer, err);
 
     if (code != ALX_OK) {
         return code;
@@ -108,10 +109,10 @@ static enum alx_code make(const char *path, size_t bytes, unsigned version, stru
 
 static void put(const char *path, size_t bytes, unsigned version)
 {
-    ASSERT_OK(make(at(path), bytes, version, NULL, &suite.err));
+    ASSERT_OK(create_file(at(path), bytes, version, NULL, &suite.err));
 }
 
-/* As the master does it. */
+/* Rename the way the master does. */
 static enum alx_code rename_path(const char *from, const char *to)
 {
     enum alx_code code;
@@ -123,7 +124,7 @@ static enum alx_code rename_path(const char *from, const char *to)
     return code == ALX_OK ? ufs_end_copy(suite.ufs, from, to, true, &suite.err) : code;
 }
 
-static void assert_is(const char *path, size_t bytes, unsigned version)
+static void assert_version(const char *path, size_t bytes, unsigned version)
 {
     uint8_t *data = io_memory_new(bytes + 100);
     struct ufs_reader *reader;
@@ -152,7 +153,7 @@ static void assert_absent(const char *path)
     assert_int_equal(ufs_stat(suite.ufs, at(path), &status, &suite.err), ALX_NOT_FOUND);
 }
 
-/* What a comparison of the namespace with the store looks at. */
+/* Compare the fields that metadata sync uses. */
 static void assert_same(const struct ufs_status *a, const struct ufs_status *b)
 {
     assert_int_equal(a->type, b->type);
@@ -166,50 +167,51 @@ static void assert_same(const struct ufs_status *a, const struct ufs_status *b)
     }
 }
 
-/* --- Many at a time --- */
+/* --- Parallel execution --- */
 
 typedef enum alx_code (*each_fn)(unsigned index, struct alx_error *err);
 
-struct crowd {
+struct batch {
     each_fn run;
     unsigned count;
     _Atomic unsigned next;
     pthread_mutex_t lock;
-    struct alx_error err; /* of the first that failed */
+    struct alx_error err; /* set by a call that failed */
 };
 
-static void *crowd_run(void *argument)
+static void *run_batch(void *argument)
 {
-    struct crowd *crowd = argument;
+    struct batch *batch = argument;
 
     for (;;) {
-        unsigned index = atomic_fetch_add(&crowd->next, 1);
+        unsigned index = atomic_fetch_add(&batch->next, 1);
         struct alx_error err = {0};
 
-        if (index >= crowd->count) {
+        if (index >= batch->count) {
             return NULL;
         }
-        if (crowd->run(index, &err) != ALX_OK) {
-            (void)pthread_mutex_lock(&crowd->lock);
-            crowd->err = err;
-            (void)pthread_mutex_unlock(&crowd->lock);
+        if (batch->run(index, &err) != ALX_OK) {
+            (void)pthread_mutex_lock(&batch->lock);
+            batch->err = err;
+            (void)pthread_mutex_unlock(&batch->lock);
         }
     }
 }
 
-/* Not on the threads of others: cmocka's assertions leave a function by a jump. */
+/* Call @run for each index in parallel. Assert only on this thread, since cmocka's assertions use
+ * longjmp. */
 static void for_each(unsigned count, each_fn run)
 {
-    struct crowd crowd = {.run = run, .count = count, .lock = PTHREAD_MUTEX_INITIALIZER};
+    struct batch batch = {.run = run, .count = count, .lock = PTHREAD_MUTEX_INITIALIZER};
     pthread_t threads[THREADS];
 
     for (unsigned i = 0; i < THREADS; i++) {
-        assert_int_equal(pthread_create(&threads[i], NULL, crowd_run, &crowd), 0);
+        assert_int_equal(pthread_create(&threads[i], NULL, run_batch, &batch), 0);
     }
     for (unsigned i = 0; i < THREADS; i++) {
         assert_int_equal(pthread_join(threads[i], NULL), 0);
     }
-    assert_ok(crowd.err.code, &crowd.err);
+    assert_ok(batch.err.code, &batch.err);
 }
 
 /* --- Listings --- */
@@ -226,7 +228,7 @@ static struct listing {
     char directory[LIMIT_PATH_BYTES + 1];
 } listing;
 
-static bool note(void *context, const char *name, const struct ufs_status *status)
+static bool record_entry(void *context, const char *name, const struct ufs_status *status)
 {
     struct listing *to = context;
 
@@ -242,19 +244,19 @@ static bool note(void *context, const char *name, const struct ufs_status *statu
     return true;
 }
 
-static int by_name(const void *a, const void *b)
+static int compare_names(const void *a, const void *b)
 {
     return strcmp(((const struct entry *)a)->name, ((const struct entry *)b)->name);
 }
 
-/* In the order of their names. */
+/* List @path into the global listing, sorted by name. */
 static void list(struct ufs *ufs, const char *path)
 {
     listing.count = 0;
     (void)snprintf(listing.directory, sizeof(listing.directory), "%s", path);
-    ASSERT_OK(ufs_list(ufs, path, note, &listing, &suite.err));
+    ASSERT_OK(ufs_list(ufs, path, record_entry, &listing, &suite.err));
     if (listing.count > 0) {
-        qsort(listing.entries, listing.count, sizeof(struct entry), by_name);
+        qsort(listing.entries, listing.count, sizeof(struct entry), compare_names);
     }
 }
 
@@ -269,7 +271,7 @@ static const struct entry *listed(const char *name)
     return NULL;
 }
 
-/* --- Each test has a directory --- */
+/* --- Per-test directory --- */
 
 static enum alx_code remove_listed(unsigned index, struct alx_error *err)
 {
@@ -279,7 +281,7 @@ static enum alx_code remove_listed(unsigned index, struct alx_error *err)
     (void)snprintf(path, sizeof(path), "%s/%s", listing.directory, entry->name);
     return entry->status.type == UFS_DIRECTORY
                ? ALX_OK
-               : ufs_delete_in_tree(suite.maker, path, entry->status.type, err);
+               : ufs_delete_in_tree(suite.creator, path, entry->status.type, err);
 }
 
 static void remove_all(const char *path)
@@ -287,9 +289,9 @@ static void remove_all(const char *path)
     char below[LIMIT_PATH_BYTES + 1 + LIMIT_NAME_BYTES];
     size_t directories;
 
-    do { /* each look removes the files and one directory */
+    do { /* each pass removes the files and one directory */
         directories = 0;
-        list(suite.maker, path);
+        list(suite.creator, path);
         for_each((unsigned)listing.count, remove_listed);
         for (size_t i = 0; i < listing.count; i++) {
             if (listing.entries[i].status.type == UFS_DIRECTORY && directories++ == 0) {
@@ -300,7 +302,7 @@ static void remove_all(const char *path)
             remove_all(below);
         }
     } while (directories > 1);
-    ASSERT_OK(ufs_delete(suite.maker, path, UFS_DIRECTORY, &suite.err));
+    ASSERT_OK(ufs_delete(suite.creator, path, UFS_DIRECTORY, &suite.err));
 }
 
 static int setup(void **state)
@@ -311,7 +313,7 @@ static int setup(void **state)
     random_fill(&random, sizeof(random));
     (void)snprintf(suite.base, sizeof(suite.base), "/alluxd-test-%016llx",
                    (unsigned long long)random);
-    ASSERT_OK(ufs_mkdir(suite.maker, suite.base, NULL, &suite.err));
+    ASSERT_OK(ufs_mkdir(suite.creator, suite.base, NULL, &suite.err));
     return 0;
 }
 
@@ -352,7 +354,7 @@ static void a_directory_has_the_same_status_everywhere(void **state)
     struct ufs_status status;
 
     (void)state;
-    put("/d/e/a", 1, 1); /* which nobody has made */
+    put("/d/e/a", 1, 1); /* "/d/e" is created implicitly */
     status = status_of("/d/e");
     assert_int_equal(status.type, UFS_DIRECTORY);
     assert_int_equal(status.length_bytes, 0);
@@ -365,7 +367,7 @@ static void a_directory_has_the_same_status_everywhere(void **state)
     assert_int_equal(status.type, UFS_DIRECTORY);
 }
 
-static void what_is_absent_is_not_found(void **state)
+static void missing_path_is_not_found(void **state)
 {
     struct ufs_reader *reader;
     enum alx_code code;
@@ -378,12 +380,13 @@ static void what_is_absent_is_not_found(void **state)
     assert_absent("/b/c");
     assert_absent("/a/b");
     code = ufs_open_reader(suite.ufs, at("/b"), &reader, &suite.err);
-    if (code == ALX_OK) { /* the store is only asked now */
+    if (code == ALX_OK) { /* some drivers contact the UFS only on the first read */
         code = ufs_pread(reader, &byte, 1, 0, &got, &suite.err);
         ufs_reader_close(reader);
     }
     assert_int_equal(code, ALX_NOT_FOUND);
-    assert_int_equal(ufs_list(suite.ufs, at("/b"), note, &listing, &suite.err), ALX_NOT_FOUND);
+    assert_int_equal(ufs_list(suite.ufs, at("/b"), record_entry, &listing, &suite.err),
+                     ALX_NOT_FOUND);
 }
 
 static void an_empty_file_is_a_file(void **state)
@@ -391,7 +394,7 @@ static void an_empty_file_is_a_file(void **state)
     (void)state;
     put("/a", 0, 1);
     assert_int_equal(status_of("/a").type, UFS_FILE);
-    assert_is("/a", 0, 1);
+    assert_version("/a", 0, 1);
 }
 
 static struct ufs_reader *shared_reader;
@@ -400,19 +403,19 @@ static enum alx_code read_somewhere(unsigned index, struct alx_error *err)
 {
     uint64_t offset = (uint64_t)index * 7919 * 37 % LARGE_BYTES;
     size_t want = 1 + (size_t)index * 997 % 70000, got = 0;
-    size_t there = LARGE_BYTES - offset < want ? (size_t)(LARGE_BYTES - offset) : want;
+    size_t available = LARGE_BYTES - offset < want ? (size_t)(LARGE_BYTES - offset) : want;
     uint8_t *data = malloc(want);
     enum alx_code code = ufs_pread(shared_reader, data, want, offset, &got, err);
 
-    if (code == ALX_OK && (got != there || !is_version(data, got, offset, 3))) {
-        code = alx_fail(err, ALX_INTERNAL, "%zu of %zu bytes at %llu, or wrong ones", got, there,
-                        (unsigned long long)offset);
+    if (code == ALX_OK && (got != available || !is_version(data, got, offset, 3))) {
+        code = alx_fail(err, ALX_INTERNAL, "%zu of %zu bytes at %llu, or wrong data", got,
+                        available, (unsigned long long)offset);
     }
     free(data);
     return code;
 }
 
-static void a_large_file_is_read_anywhere_by_many_at_once(void **state)
+static void large_file_supports_concurrent_random_reads(void **state)
 {
     uint8_t *data = io_memory_new(4096);
     size_t got;
@@ -435,8 +438,8 @@ static void a_large_file_is_read_anywhere_by_many_at_once(void **state)
     free(data);
 }
 
-/* A reader goes on with the old content, or says that it is gone; at the latest when it is asked what it
- * has read. */
+/* A reader either keeps reading the old version or reports the change, at the latest in
+ * ufs_reader_stat(). */
 static void a_reader_never_mixes_two_versions(void **state)
 {
     enum { BYTES = 3000000, HALF = BYTES / 2 };
@@ -461,22 +464,22 @@ static void a_reader_never_mixes_two_versions(void **state)
     }
     ufs_reader_close(reader);
     free(data);
-    /* Of the same length, too, it is another file. */
+    /* The hash differs although the length is the same. */
     assert_string_not_equal(status_of("/a").content_hash, before.content_hash);
-    assert_is("/a", BYTES, 2);
+    assert_version("/a", BYTES, 2);
 }
 
 static enum alx_code make_numbered(unsigned index, struct alx_error *err)
 {
     char path[128];
 
-    /* Some are directories, of which nobody but their files tells. */
+    /* Some entries are implicit directories, which exist only through their files. */
     (void)snprintf(path, sizeof(path), "%s/many/%04u%s", suite.base, index,
                    index % 250 == 7 ? "/x" : "");
-    return make(path, index % 3, 1, NULL, err);
+    return create_file(path, index % 3, 1, NULL, err);
 }
 
-static bool stop(void *context, const char *name, const struct ufs_status *status)
+static bool stop_after_count(void *context, const char *name, const struct ufs_status *status)
 {
     (void)name;
     (void)status;
@@ -500,11 +503,11 @@ static void a_listing_of_several_pages_has_each_name_once(void **state)
         assert_int_equal(entry->status.type, i % 250 == 7 ? UFS_DIRECTORY : UFS_FILE);
         assert_int_equal(entry->status.length_bytes, i % 250 == 7 ? 0 : i % 3);
     }
-    ASSERT_OK(ufs_list(suite.ufs, at("/many"), stop, &want, &suite.err));
+    ASSERT_OK(ufs_list(suite.ufs, at("/many"), stop_after_count, &want, &suite.err));
     assert_int_equal(want, 0);
 }
 
-/* Names that mean something in URLs, in XML, in patterns, or that sort around a slash. */
+/* Names that are special in URLs, XML or patterns, or that sort close to a slash. */
 static const char *const odd_names[] = {"a b",
                                         " a",
                                         "a ",
@@ -553,10 +556,10 @@ static enum alx_code make_odd(unsigned index, struct alx_error *err)
     char path[128];
 
     (void)snprintf(path, sizeof(path), "%s/%s/%s", suite.base, index % 2 == 0 ? "odd" : name, name);
-    return make(path, 5, 1, NULL, err);
+    return create_file(path, 5, 1, NULL, err);
 }
 
-static void odd_names_are_names(void **state)
+static void special_characters_work_in_names(void **state)
 {
     (void)state;
     for_each(2 * ODD_COUNT, make_odd);
@@ -570,12 +573,12 @@ static void odd_names_are_names(void **state)
 
         assert_int_equal(status.type, UFS_FILE);
         (void)snprintf(path, sizeof(path), "/%s/%s", odd_names[i], odd_names[i]);
-        assert_is(path, 5, 1);
+        assert_version(path, 5, 1);
     }
 }
 
-/* To a store that has names alone, "a" is the beginning of "ab". */
-static void a_directory_is_not_its_neighbours(void **state)
+/* In a flat key space, "a" is a prefix of "ab". */
+static void listing_excludes_siblings_with_the_same_prefix(void **state)
 {
     (void)state;
     put("/a/x", 1, 1);
@@ -602,9 +605,9 @@ static void names_of_255_bytes_work_everywhere(void **state)
     (void)snprintf(path, sizeof(path), "/%s/%s", long_name, long_name);
     (void)snprintf(to, sizeof(to), "/%s/%s", long_name, other);
     put(path, 10, 1);
-    assert_is(path, 10, 1);
+    assert_version(path, 10, 1);
     ASSERT_OK(rename_path(at(path), at(to)));
-    assert_is(to, 10, 1);
+    assert_version(to, 10, 1);
     *strrchr(path, '/') = '\0';
     list(suite.ufs, at(path));
     assert_int_equal(listing.count, 1);
@@ -613,7 +616,7 @@ static void names_of_255_bytes_work_everywhere(void **state)
     assert_absent(to);
 }
 
-static void a_file_is_there_whole_or_not_at_all(void **state)
+static void file_creation_is_atomic(void **state)
 {
     struct ufs_writer *writer;
     struct ufs_status status, later;
@@ -623,14 +626,14 @@ static void a_file_is_there_whole_or_not_at_all(void **state)
     ASSERT_OK(write_version(writer, 5000, 1, &suite.err));
     assert_absent("/new/a");
     ASSERT_OK(ufs_commit(writer, &status, &suite.err));
-    assert_is("/new/a", 5000, 1);
+    assert_version("/new/a", 5000, 1);
     later = status_of("/new/a");
     assert_same(&status, &later);
-    /* Given up, a writer changes nothing. */
+    /* An aborted writer changes nothing. */
     ASSERT_OK(ufs_create(suite.ufs, at("/new/a"), NULL, &writer, &suite.err));
     ASSERT_OK(write_version(writer, 6000, 2, &suite.err));
     ufs_abort(writer);
-    assert_is("/new/a", 5000, 1);
+    assert_version("/new/a", 5000, 1);
     ASSERT_OK(ufs_create(suite.ufs, at("/new/b"), NULL, &writer, &suite.err));
     ufs_abort(writer);
     assert_absent("/new/b");
@@ -638,7 +641,7 @@ static void a_file_is_there_whole_or_not_at_all(void **state)
     assert_int_equal(listing.count, 1);
 }
 
-static void of_two_writers_the_last_one_wins(void **state)
+static void last_commit_wins(void **state)
 {
     struct ufs_writer *first, *second;
 
@@ -648,12 +651,12 @@ static void of_two_writers_the_last_one_wins(void **state)
     ASSERT_OK(write_version(first, 2000, 1, &suite.err));
     ASSERT_OK(write_version(second, 1000, 2, &suite.err));
     ASSERT_OK(ufs_commit(second, NULL, &suite.err));
-    assert_is("/a", 1000, 2);
+    assert_version("/a", 1000, 2);
     ASSERT_OK(ufs_commit(first, NULL, &suite.err));
-    assert_is("/a", 2000, 1);
+    assert_version("/a", 2000, 1);
 }
 
-static void zeros_need_no_data(void **state)
+static void null_data_writes_zeros(void **state)
 {
     enum { HOLE = 7000000 };
     uint8_t *data = malloc(HOLE + 2);
@@ -690,7 +693,7 @@ static void a_directory_stays_until_it_is_deleted(void **state)
     assert_int_equal(listing.count, 0);
     list(suite.ufs, at("/a/b"));
     assert_int_equal(listing.count, 1);
-    /* Also without its last file, when nobody has made it. */
+    /* An implicit directory also survives the removal of its last file. */
     put("/d/x", 1, 1);
     ASSERT_OK(ufs_delete(suite.ufs, at("/d/x"), UFS_FILE, &suite.err));
     assert_int_equal(status_of("/d").type, UFS_DIRECTORY);
@@ -701,7 +704,7 @@ static void a_directory_stays_until_it_is_deleted(void **state)
     assert_absent("/e");
 }
 
-static void what_others_remove_is_made_again(void **state)
+static void mkdir_recreates_an_externally_deleted_directory(void **state)
 {
     struct ufs *other;
 
@@ -715,14 +718,14 @@ static void what_others_remove_is_made_again(void **state)
     ufs_close(other);
 }
 
-static void asking_for_the_right_to_write_changes_nothing(void **state)
+static void check_writable_changes_nothing(void **state)
 {
     (void)state;
     put("/d/a", 1, 1);
     ASSERT_OK(ufs_check_writable(suite.ufs, "/", &suite.err));
     ASSERT_OK(ufs_check_writable(suite.ufs, at("/d/a"), &suite.err));
     ASSERT_OK(ufs_check_writable(suite.ufs, at("/d/b"), &suite.err));
-    assert_is("/d/a", 1, 1);
+    assert_version("/d/a", 1, 1);
     assert_absent("/d/b");
 }
 
@@ -737,8 +740,8 @@ static void only_an_empty_directory_is_deleted(void **state)
     ASSERT_OK(ufs_delete_in_tree(suite.ufs, at("/d/a"), UFS_FILE, &suite.err));
     ASSERT_OK(ufs_delete(suite.ufs, at("/d"), UFS_DIRECTORY, &suite.err));
     assert_absent("/d");
-    assert_is("/db", 2, 2);
-    /* A store without directories may not know what it deletes. */
+    assert_version("/db", 2, 2);
+    /* A UFS without directories may not notice that the file is missing. */
     enum alx_code code = ufs_delete(suite.ufs, at("/absent"), UFS_FILE, &suite.err);
     assert_true(code == ALX_NOT_FOUND || (code == ALX_OK && !suite.can->directories));
 }
@@ -755,22 +758,22 @@ static void many_files_are_deleted_at_once(void **state)
     ASSERT_OK(ufs_delete_files(suite.ufs, at("/d"), names, 0, &suite.err));
     list(suite.ufs, at("/d"));
     assert_int_equal(listing.count, 1);
-    assert_is("/d/c", 3, 3);
+    assert_version("/d/c", 3, 3);
 }
 
-static void a_renamed_file_takes_the_place_of_another(void **state)
+static void rename_replaces_a_file(void **state)
 {
     (void)state;
     put("/a", 1000, 1);
     put("/d/b", 2000, 2);
     ASSERT_OK(rename_path(at("/a"), at("/d/b")));
     assert_absent("/a");
-    assert_is("/d/b", 1000, 1);
+    assert_version("/d/b", 1000, 1);
     assert_int_equal(rename_path(at("/a"), at("/c")), ALX_NOT_FOUND);
     assert_absent("/c");
 }
 
-static void a_renamed_directory_takes_all_along(void **state)
+static void directory_rename_moves_the_subtree(void **state)
 {
     (void)state;
     put("/a/x", 10, 1);
@@ -781,14 +784,15 @@ static void a_renamed_directory_takes_all_along(void **state)
     ASSERT_OK(rename_path(at("/a"), at("/to/b")));
     assert_absent("/a");
     assert_absent("/a/x");
-    assert_is("/to/b/x", 10, 1);
-    assert_is("/to/b/b/c/y", 20, 2);
+    assert_version("/to/b/x", 10, 1);
+    assert_version("/to/b/b/c/y", 20, 2);
     assert_int_equal(status_of("/to/b/empty").type, UFS_DIRECTORY);
-    assert_is("/ab/z", 30, 3);
+    assert_version("/ab/z", 30, 3);
 }
 
-/* Where a rename is a copy, it may end either way, more than once, and in another process. */
-static void a_copy_ends_without_the_originals_or_without_itself(void **state)
+/* Where a rename is a copy, it may be committed or rolled back, repeatedly, and by another
+ * process. */
+static void end_copy_deletes_the_originals_or_the_copies(void **state)
 {
     (void)state;
     if (suite.can->renames || !suite.can->changes) {
@@ -803,27 +807,27 @@ static void a_copy_ends_without_the_originals_or_without_itself(void **state)
     for (unsigned i = 0; i < 2; i++) {
         ASSERT_OK(ufs_end_copy(suite.ufs, at("/a"), at("/to"), false, &suite.err));
         assert_absent("/to/x");
-        assert_is("/a/x", 10, 1);
-        assert_is("/to/other", 5, 5);
+        assert_version("/a/x", 10, 1);
+        assert_version("/to/other", 5, 5);
     }
     ASSERT_OK(ufs_copy(suite.ufs, at("/a"), at("/to"), &suite.err));
     put("/a/b/y", 22, 6);
     for (unsigned i = 0; i < 2; i++) {
         ASSERT_OK(ufs_end_copy(suite.ufs, at("/a"), at("/to"), true, &suite.err));
         assert_absent("/a/x");
-        assert_is("/a/b/y", 22, 6); /* somebody has changed it meanwhile */
-        assert_is("/to/b/y", 21, 4);
-        assert_is("/to/x", 10, 1);
-        assert_is("/to/new", 30, 3);
-        assert_is("/to/other", 5, 5);
+        assert_version("/a/b/y", 22, 6); /* kept because it changed after the copy */
+        assert_version("/to/b/y", 21, 4);
+        assert_version("/to/x", 10, 1);
+        assert_version("/to/new", 30, 3);
+        assert_version("/to/other", 5, 5);
     }
     ASSERT_OK(ufs_end_copy(suite.ufs, at("/absent"), at("/to"), true, &suite.err));
     ASSERT_OK(ufs_end_copy(suite.ufs, at("/to"), at("/absent"), true, &suite.err));
-    assert_is("/to/x", 10, 1);
+    assert_version("/to/x", 10, 1);
     ASSERT_OK(ufs_copy(suite.ufs, at("/to/x"), at("/z"), &suite.err));
     ASSERT_OK(ufs_end_copy(suite.ufs, at("/to/x"), at("/z"), false, &suite.err));
     assert_absent("/z");
-    assert_is("/to/x", 10, 1);
+    assert_version("/to/x", 10, 1);
 }
 
 static void files_and_directories_do_not_share_names(void **state)
@@ -843,12 +847,12 @@ static void files_and_directories_do_not_share_names(void **state)
                      ALX_ALREADY_EXISTS);
     assert_int_equal(rename_path(at("/a"), at("/absent/a")), ALX_NOT_FOUND);
     assert_int_not_equal(rename_path(at("/a"), at("/d")), ALX_OK);
-    assert_is("/a", 1, 1);
-    assert_is("/d/b", 2, 2);
+    assert_version("/a", 1, 1);
+    assert_version("/d/b", 2, 2);
 }
 
-/* What is set is kept, as far as the store can; the rest is always the same. */
-static void attributes_are_kept_or_stay(void **state)
+/* Supported attributes are stored. The others never change. */
+static void attributes_are_stored_if_supported(void **state)
 {
     const struct ufs_attributes first = {.mode = 0640, .mtime_ns = 1500000000000000000};
     const struct ufs_attributes then = {.mode = 0600, .mtime_ns = 1600000001000000000};
@@ -878,7 +882,7 @@ static void attributes_are_kept_or_stay(void **state)
     }
 }
 
-static void links_are_links(void **state)
+static void symlinks_work_if_supported(void **state)
 {
     char text[LIMIT_PATH_BYTES + 1];
 
@@ -895,14 +899,14 @@ static void links_are_links(void **state)
     assert_string_equal(text, "d");
     list(suite.ufs, at(""));
     assert_string_equal(listed("l")->link, "d");
-    assert_absent("/l/a"); /* nobody goes through it */
+    assert_absent("/l/a"); /* the link is not followed */
     ASSERT_OK(ufs_delete(suite.ufs, at("/l"), UFS_LINK, &suite.err));
-    assert_is("/d/a", 1, 1);
+    assert_version("/d/a", 1, 1);
 }
 
-/* --- What another process puts in its place --- */
+/* --- Hidden files, published by another process --- */
 
-/* "/d/a" */
+/* Return a hidden file whose final path is "/d/a". */
 static struct ufs_hidden hidden_file(void)
 {
     static char hidden[128], path[128];
@@ -912,7 +916,7 @@ static struct ufs_hidden hidden_file(void)
     return (struct ufs_hidden){.hidden = hidden, .path = path};
 }
 
-/* By a worker, who knows the store by a handle of its own. */
+/* Write the hidden file as a worker does, through a separate UFS handle. */
 static void write_hidden(struct ufs_hidden *file, size_t bytes, unsigned version,
                          char ticket[UFS_TICKET_BYTES])
 {
@@ -936,23 +940,23 @@ static void a_hidden_file_is_seen_when_it_is_published(void **state)
 
     (void)state;
     put("/d/a", 100, 1);
-    for (unsigned version = 2; version < 4; version++) { /* small, and in several parts */
+    for (unsigned version = 2; version < 4; version++) { /* small, then multipart */
         size_t bytes = version == 2 ? 200 : LARGE_BYTES;
 
         write_hidden(&file, bytes, version, ticket);
         list(suite.ufs, at("/d"));
         assert_int_equal(listing.count, 1);
-        assert_is("/d/a", version == 2 ? 100 : 200, version - 1);
+        assert_version("/d/a", version == 2 ? 100 : 200, version - 1);
         ASSERT_OK(ufs_publish(suite.ufs, &file, &suite.err));
-        assert_is("/d/a", bytes, version);
-        /* A master that had no answer asks again. */
+        assert_version("/d/a", bytes, version);
+        /* A master that got no reply retries. */
         assert_int_equal(ufs_publish(suite.ufs, &file, &suite.err),
                          ticket[0] != '\0' ? ALX_OK : ALX_NOT_FOUND);
-        assert_is("/d/a", bytes, version);
+        assert_version("/d/a", bytes, version);
     }
 }
 
-static bool pass_over(void *context, const char *name, const struct ufs_status *status)
+static bool ignore_entry(void *context, const char *name, const struct ufs_status *status)
 {
     (void)context;
     (void)name;
@@ -960,7 +964,7 @@ static bool pass_over(void *context, const char *name, const struct ufs_status *
     return true;
 }
 
-static void a_hidden_file_that_nobody_wants_goes_with_a_later_listing(void **state)
+static void listing_removes_an_abandoned_hidden_file(void **state)
 {
     struct ufs_hidden file = hidden_file();
     char ticket[UFS_TICKET_BYTES];
@@ -969,21 +973,21 @@ static void a_hidden_file_that_nobody_wants_goes_with_a_later_listing(void **sta
 
     (void)state;
     if (!ufs_capabilities(suite.ufs)->renames) {
-        return; /* there it is an upload */
+        return; /* hidden files are uploads on such a UFS */
     }
     put("/d/a", 1, 1);
     write_hidden(&file, 10, 1, ticket);
     ASSERT_OK(ufs_open(suite.uri, suite.options, suite.option_count, &master, &suite.err));
     ufs_remove_leftovers(master, 10 * 3600000u);
     for (int i = 0; i < 2; i++) {
-        ASSERT_OK(ufs_list(master, at("/d"), pass_over, NULL, &suite.err));
+        ASSERT_OK(ufs_list(master, at("/d"), ignore_entry, NULL, &suite.err));
         ASSERT_OK(ufs_stat(master, file.hidden, &status, &suite.err));
     }
     ufs_remove_leftovers(master, 1);
     for (int i = 0; ufs_stat(master, file.hidden, &status, &suite.err) != ALX_NOT_FOUND; i++) {
         assert_in_range(i, 0, 1000);
         (void)usleep(10000);
-        ASSERT_OK(ufs_list(master, at("/d"), pass_over, NULL, &suite.err));
+        ASSERT_OK(ufs_list(master, at("/d"), ignore_entry, NULL, &suite.err));
     }
     ufs_close(master);
 }
@@ -999,13 +1003,13 @@ static void a_discarded_file_is_never_seen(void **state)
     ufs_discard(suite.ufs, &file);
     assert_int_equal(ufs_publish(suite.ufs, &file, &suite.err), ALX_NOT_FOUND);
     assert_absent("/d/a");
-    /* What nobody discards does not keep its directory. */
+    /* An abandoned hidden file does not block the deletion of its directory. */
     write_hidden(&file, 100, 1, ticket);
     ASSERT_OK(ufs_delete(suite.ufs, at("/d"), UFS_DIRECTORY, &suite.err));
     assert_absent("/d");
 }
 
-/* The file got another name while it was written. */
+/* The file was renamed while it was being written. */
 static void a_hidden_file_is_published_elsewhere_or_written_again(void **state)
 {
     struct ufs_hidden file = hidden_file();
@@ -1017,7 +1021,7 @@ static void a_hidden_file_is_published_elsewhere_or_written_again(void **state)
     file.path = at("/b");
     if (ticket[0] == '\0') {
         ASSERT_OK(ufs_publish(suite.ufs, &file, &suite.err));
-        assert_is("/b", 100, 1);
+        assert_version("/b", 100, 1);
     } else {
         assert_int_equal(ufs_publish(suite.ufs, &file, &suite.err), ALX_ABORTED);
         assert_absent("/b");
@@ -1026,7 +1030,7 @@ static void a_hidden_file_is_published_elsewhere_or_written_again(void **state)
     assert_absent("/d/a");
 }
 
-static void space_is_told_or_unknown(void **state)
+static void space_is_reported_or_unknown(void **state)
 {
     int64_t total, used;
 
@@ -1043,7 +1047,7 @@ static void usage(void)
     exit(2);
 }
 
-static void take_arguments(char **arguments)
+static void parse_arguments(char **arguments)
 {
     const char *made_by = NULL;
 
@@ -1070,7 +1074,7 @@ static void take_arguments(char **arguments)
             (struct ufs_option){.key = *arguments, .value = value + 1};
     }
     if (ufs_open(suite.uri, suite.options, suite.option_count, &suite.ufs, &suite.err) != ALX_OK ||
-        (made_by != NULL && ufs_open(made_by, NULL, 0, &suite.maker, &suite.err) != ALX_OK)) {
+        (made_by != NULL && ufs_open(made_by, NULL, 0, &suite.creator, &suite.err) != ALX_OK)) {
         (void)fprintf(stderr, "%s\n", suite.err.message);
         exit(1);
     }
@@ -1078,7 +1082,7 @@ static void take_arguments(char **arguments)
     if (made_by == NULL && !suite.can->changes) {
         usage();
     }
-    suite.maker = made_by == NULL ? suite.ufs : suite.maker;
+    suite.creator = made_by == NULL ? suite.ufs : suite.creator;
 }
 
 int main(int count, char **arguments)
@@ -1087,33 +1091,33 @@ int main(int count, char **arguments)
     const struct CMUnitTest reading[] = {
         TEST(a_file_has_the_same_status_everywhere),
         TEST(a_directory_has_the_same_status_everywhere),
-        TEST(what_is_absent_is_not_found),
+        TEST(missing_path_is_not_found),
         TEST(an_empty_file_is_a_file),
-        TEST(a_large_file_is_read_anywhere_by_many_at_once),
+        TEST(large_file_supports_concurrent_random_reads),
         TEST(a_reader_never_mixes_two_versions),
         TEST(a_listing_of_several_pages_has_each_name_once),
-        TEST(odd_names_are_names),
-        TEST(a_directory_is_not_its_neighbours),
-        TEST(space_is_told_or_unknown),
+        TEST(special_characters_work_in_names),
+        TEST(listing_excludes_siblings_with_the_same_prefix),
+        TEST(space_is_reported_or_unknown),
     };
     const struct CMUnitTest writing[] = {
         TEST(names_of_255_bytes_work_everywhere),
-        TEST(a_file_is_there_whole_or_not_at_all),
-        TEST(of_two_writers_the_last_one_wins),
-        TEST(zeros_need_no_data),
+        TEST(file_creation_is_atomic),
+        TEST(last_commit_wins),
+        TEST(null_data_writes_zeros),
         TEST(a_directory_stays_until_it_is_deleted),
-        TEST(what_others_remove_is_made_again),
-        TEST(asking_for_the_right_to_write_changes_nothing),
+        TEST(mkdir_recreates_an_externally_deleted_directory),
+        TEST(check_writable_changes_nothing),
         TEST(only_an_empty_directory_is_deleted),
         TEST(many_files_are_deleted_at_once),
-        TEST(a_renamed_file_takes_the_place_of_another),
-        TEST(a_renamed_directory_takes_all_along),
-        TEST(a_copy_ends_without_the_originals_or_without_itself),
+        TEST(rename_replaces_a_file),
+        TEST(directory_rename_moves_the_subtree),
+        TEST(end_copy_deletes_the_originals_or_the_copies),
         TEST(files_and_directories_do_not_share_names),
-        TEST(attributes_are_kept_or_stay),
-        TEST(links_are_links),
+        TEST(attributes_are_stored_if_supported),
+        TEST(symlinks_work_if_supported),
         TEST(a_hidden_file_is_seen_when_it_is_published),
-        TEST(a_hidden_file_that_nobody_wants_goes_with_a_later_listing),
+        TEST(listing_removes_an_abandoned_hidden_file),
         TEST(a_discarded_file_is_never_seen),
         TEST(a_hidden_file_is_published_elsewhere_or_written_again),
     };
@@ -1123,16 +1127,16 @@ int main(int count, char **arguments)
 
     if (count < 2) {
         assert_non_null(mkdtemp(local));
-        take_arguments((char *[]){local, NULL});
+        parse_arguments((char *[]){local, NULL});
     } else {
-        take_arguments(arguments + 1);
+        parse_arguments(arguments + 1);
     }
     failed = cmocka_run_group_tests_name("reading", reading, NULL, NULL);
     if (suite.can->changes) {
         failed += cmocka_run_group_tests_name("writing", writing, NULL, NULL);
     }
-    if (suite.maker != suite.ufs) {
-        ufs_close(suite.maker);
+    if (suite.creator != suite.ufs) {
+        ufs_close(suite.creator);
     }
     ufs_close(suite.ufs);
     free(listing.entries);

@@ -9,14 +9,14 @@
 
 #include "common/ufs/ufs_users.h"
 
-#define NOBODY_HAS_THIS_ID 3987654321u
+#define UNKNOWN_ID 3987654321u
 
-static void names_root_by_name(void **state)
+static void resolves_id_0_to_root(void **state)
 {
     char name[UFS_USER_BYTES];
 
     (void)state;
-    for (int i = 0; i < 2; i++) { /* looked up, then remembered */
+    for (int i = 0; i < 2; i++) { /* the second round hits the cache */
         ufs_user_name(0, name);
         assert_string_equal(name, "root");
         ufs_group_name(0, name);
@@ -29,20 +29,20 @@ static void an_unknown_number_is_shown_as_a_number(void **state)
     char name[UFS_USER_BYTES];
 
     (void)state;
-    ufs_user_name(NOBODY_HAS_THIS_ID, name);
+    ufs_user_name(UNKNOWN_ID, name);
     assert_string_equal(name, "3987654321");
-    ufs_group_name(NOBODY_HAS_THIS_ID, name);
+    ufs_group_name(UNKNOWN_ID, name);
     assert_string_equal(name, "3987654321");
 }
 
-/* Numbers 64 apart share a slot. */
+/* IDs that are 64 apart share a cache slot. */
 static void numbers_that_share_a_slot_keep_their_names(void **state)
 {
     char name[UFS_USER_BYTES], expected[UFS_USER_BYTES];
 
     (void)state;
     for (uint32_t i = 0; i < 200; i++) {
-        uint32_t id = NOBODY_HAS_THIS_ID - 64 * (i % 7);
+        uint32_t id = UNKNOWN_ID - 64 * (i % 7);
 
         ufs_user_name(id, name);
         (void)snprintf(expected, sizeof(expected), "%u", id);
@@ -61,7 +61,7 @@ static void finds_numbers_by_name_and_by_digits(void **state)
     assert_true(ufs_group_id("root", &gid));
     assert_int_equal(gid, 0);
     assert_true(ufs_user_id("3987654321", &uid));
-    assert_int_equal(uid, NOBODY_HAS_THIS_ID);
+    assert_int_equal(uid, UNKNOWN_ID);
     assert_true(ufs_group_id("0", &gid));
     assert_int_equal(gid, 0);
 }
@@ -86,7 +86,7 @@ static void refuses_what_is_neither_name_nor_number(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(names_root_by_name),
+        cmocka_unit_test(resolves_id_0_to_root),
         cmocka_unit_test(an_unknown_number_is_shown_as_a_number),
         cmocka_unit_test(numbers_that_share_a_slot_keep_their_names),
         cmocka_unit_test(finds_numbers_by_name_and_by_digits),

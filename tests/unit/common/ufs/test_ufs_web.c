@@ -26,7 +26,7 @@ static bool serve(void *context, struct server_request *request)
     return true;
 }
 
-static void a_check_asks_for_no_file_of_the_root(void **state)
+static void check_requests_only_the_root_page(void **state)
 {
     struct server *server = server_start(serve, NULL);
     struct alx_error err;
@@ -45,7 +45,7 @@ static void a_check_asks_for_no_file_of_the_root(void **state)
     server_stop(server);
 }
 
-/* Has nothing but the page of its root, and that for so many more requests. */
+/* Serve only the root page, and only for *@context more requests. */
 static bool serve_root(void *context, struct server_request *request)
 {
     atomic_int *pages = context;
@@ -59,7 +59,7 @@ static bool serve_root(void *context, struct server_request *request)
     return true;
 }
 
-static bool see_nothing(void *context, const char *name, const struct ufs_status *status)
+static bool fail_on_entry(void *context, const char *name, const struct ufs_status *status)
 {
     (void)context;
     (void)status;
@@ -76,13 +76,13 @@ static void expect_absent(struct ufs *ufs, enum alx_code code)
     size_t got;
 
     assert_int_equal(ufs_stat(ufs, "/one", &status, &err), code);
-    assert_int_equal(ufs_list(ufs, "/d", see_nothing, NULL, &err), code);
+    assert_int_equal(ufs_list(ufs, "/d", fail_on_entry, NULL, &err), code);
     assert_int_equal(ufs_open_reader(ufs, "/one", &reader, &err), ALX_OK);
     assert_int_equal(ufs_pread(reader, data, sizeof(data), 0, &got, &err), code);
     ufs_reader_close(reader);
 }
 
-static void nothing_is_absent_while_the_root_is(void **state)
+static void missing_root_means_unavailable(void **state)
 {
     atomic_int pages = 100;
     struct server *server = server_start(serve_root, &pages);
@@ -92,10 +92,10 @@ static void nothing_is_absent_while_the_root_is(void **state)
     (void)state;
     assert_int_equal(ufs_open(server->url, NULL, 0, &ufs, &err), ALX_OK);
     expect_absent(ufs, ALX_NOT_FOUND);
-    assert_int_equal(ufs_list(ufs, "/", see_nothing, NULL, &err), ALX_OK);
-    pages = 1; /* it goes in the middle of the listing */
-    assert_int_equal(ufs_list(ufs, "/", see_nothing, NULL, &err), ALX_UNAVAILABLE);
-    assert_int_equal(ufs_list(ufs, "/", see_nothing, NULL, &err), ALX_UNAVAILABLE);
+    assert_int_equal(ufs_list(ufs, "/", fail_on_entry, NULL, &err), ALX_OK);
+    pages = 1; /* the root disappears during the listing */
+    assert_int_equal(ufs_list(ufs, "/", fail_on_entry, NULL, &err), ALX_UNAVAILABLE);
+    assert_int_equal(ufs_list(ufs, "/", fail_on_entry, NULL, &err), ALX_UNAVAILABLE);
     expect_absent(ufs, ALX_UNAVAILABLE);
     ufs_close(ufs);
     server_stop(server);
@@ -110,7 +110,7 @@ static bool serve_a_page(void *context, struct server_request *request)
     return true;
 }
 
-static void a_directory_with_a_page_of_its_own_is_unlisted(void **state)
+static void directory_with_a_custom_page_cannot_be_listed(void **state)
 {
     struct server *server = server_start(serve_a_page, NULL);
     struct alx_error err;
@@ -127,9 +127,9 @@ static void a_directory_with_a_page_of_its_own_is_unlisted(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_check_asks_for_no_file_of_the_root),
-        cmocka_unit_test(nothing_is_absent_while_the_root_is),
-        cmocka_unit_test(a_directory_with_a_page_of_its_own_is_unlisted),
+        cmocka_unit_test(check_requests_only_the_root_page),
+        cmocka_unit_test(missing_root_means_unavailable),
+        cmocka_unit_test(directory_with_a_custom_page_cannot_be_listed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,7 +14,7 @@ static const char *const parents[] = {"Parent Directory", "..", "../"};
 static const struct web_page_marks marks = {titles, 2, parents, 3};
 
 struct names {
-    char text[512]; /* "a b/ c" */
+    char text[512]; /* "a | b/ | c" */
     unsigned count, count_max;
 };
 
@@ -38,7 +38,7 @@ static void expect_names(const char *page, const char *path, const char *expecte
     assert_string_equal(names.text, expected);
 }
 
-static void the_pages_of_servers_are_understood(void **state)
+static void parses_nginx_apache_and_python_indexes(void **state)
 {
     (void)state;
     expect_names(/* nginx */
@@ -70,7 +70,7 @@ static void the_pages_of_servers_are_understood(void **state)
 
 #define PAGE(links) "<TITLE >\n Index of x</TITLE>" links
 
-static void only_what_lies_in_the_directory_is_a_name(void **state)
+static void only_links_to_direct_children_are_listed(void **state)
 {
     (void)state;
     expect_names(PAGE("<a href='/pub/x'>x</a><a href=/pub/y/ >y</a><A HREF=z>z</A>"), "/pub/",
@@ -87,7 +87,7 @@ static void only_what_lies_in_the_directory_is_a_name(void **state)
                  "\xe6\x97\xa5\xc3\xa9");
 }
 
-static void other_pages_are_no_listings(void **state)
+static void other_pages_are_not_listings(void **state)
 {
     char welcome[] = "<html><title>Welcome</title><a href='a'>a</a>", none[] = "<a href='a'>a</a>";
     struct names names = {0};
@@ -98,7 +98,7 @@ static void other_pages_are_no_listings(void **state)
     assert_int_equal(names.count, 0);
 }
 
-static void who_has_enough_is_shown_no_more(void **state)
+static void visitor_can_stop_the_listing(void **state)
 {
     char page[] = PAGE("<a href=a>a</a><a href=b>b</a><a href=c>c</a>");
     struct names names = {.count_max = 2};
@@ -111,10 +111,10 @@ static void who_has_enough_is_shown_no_more(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_pages_of_servers_are_understood),
-        cmocka_unit_test(only_what_lies_in_the_directory_is_a_name),
-        cmocka_unit_test(other_pages_are_no_listings),
-        cmocka_unit_test(who_has_enough_is_shown_no_more),
+        cmocka_unit_test(parses_nginx_apache_and_python_indexes),
+        cmocka_unit_test(only_links_to_direct_children_are_listed),
+        cmocka_unit_test(other_pages_are_not_listings),
+        cmocka_unit_test(visitor_can_stop_the_listing),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

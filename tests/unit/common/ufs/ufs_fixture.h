@@ -1,4 +1,4 @@
-/* A fresh directory and a ufs on it for each test. Included once by each test program. */
+/* Gives each test a fresh directory and a UFS on it. Included once by each test program. */
 #ifndef ALX_TEST_UFS_FIXTURE_H
 #define ALX_TEST_UFS_FIXTURE_H
 
@@ -35,7 +35,7 @@ struct fixture {
     struct alx_error err;
 };
 
-/* The absolute path of @path; valid until the fourth call after this one. */
+/* Return the absolute path of @path. The result is valid until the fourth call after this one. */
 static inline const char *outside(const struct fixture *f, const char *path)
 {
     static char buffers[4][2 * (LIMIT_PATH_BYTES + 1)];
@@ -67,7 +67,7 @@ static inline int fixture_setup(void **state)
     assert_non_null(f);
     (void)snprintf(f->root, sizeof(f->root), "/tmp/alx-ufs-XXXXXX");
     assert_non_null(mkdtemp(f->root));
-    assert_int_equal(chmod(f->root, 0755), 0); /* tests change the user */
+    assert_int_equal(chmod(f->root, 0755), 0); /* some tests switch users */
     assert_ok(ufs_open(f->root, NULL, 0, &f->ufs, &f->err), &f->err);
     *state = f;
     return 0;
@@ -110,7 +110,7 @@ static inline void assert_content(struct fixture *f, const char *path, const cha
     assert_memory_equal(data, text, bytes);
 }
 
-/* Entries of any kind, hidden ones included. */
+/* Count the entries of @path, bypassing the driver. Hidden entries are included. */
 static inline size_t count_raw(const char *path)
 {
     DIR *dir = opendir(path);

@@ -1,4 +1,4 @@
-/* Calls that may never come back. */
+/* Tests for libcephfs calls that may hang. */
 #include "common/ufs/cephfs/cephfs_call.h"
 
 #include "ufs_fixture.h"
@@ -17,7 +17,7 @@ static void run_slowly(struct cephfs_call *call)
     (void)sem_wait(&container_of(call, struct slow_call, call)->go);
 }
 
-static void free_it(struct cephfs_call *call)
+static void free_call(struct cephfs_call *call)
 {
     free(container_of(call, struct slow_call, call));
     (void)sem_post(&freed);
@@ -28,12 +28,12 @@ static struct slow_call *new_call(unsigned ready)
     struct slow_call *slow = malloc(sizeof(*slow));
 
     assert_non_null(slow);
-    slow->call = (struct cephfs_call){.run = run_slowly, .free = free_it};
+    slow->call = (struct cephfs_call){.run = run_slowly, .free = free_call};
     assert_int_equal(sem_init(&slow->go, 0, ready), 0);
     return slow;
 }
 
-static void a_call_that_ends_is_the_callers(void **state)
+static void caller_owns_a_completed_call(void **state)
 {
     struct slow_call *slow = new_call(1);
 
@@ -43,15 +43,15 @@ static void a_call_that_ends_is_the_callers(void **state)
     free(slow);
 }
 
-/* And others are not held up by it. */
-static void a_call_that_does_not_end_is_given_up(void **state)
+/* A hung call must not block other calls. */
+static void hung_call_is_abandoned(void **state)
 {
     struct slow_call *slow = new_call(0), *unwatched = new_call(0);
 
     (void)state;
     assert_false(cephfs_call_run(&slow->call, 10));
     assert_false(cephfs_call_run(&unwatched->call, 0));
-    a_call_that_ends_is_the_callers(state);
+    caller_owns_a_completed_call(state);
     assert_int_equal(sem_post(&slow->go), 0);
     assert_int_equal(sem_wait(&freed), 0);
     assert_int_equal(sem_post(&unwatched->go), 0);
@@ -61,8 +61,8 @@ static void a_call_that_does_not_end_is_given_up(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_call_that_ends_is_the_callers),
-        cmocka_unit_test(a_call_that_does_not_end_is_given_up),
+        cmocka_unit_test(caller_owns_a_completed_call),
+        cmocka_unit_test(hung_call_is_abandoned),
     };
 
     assert_int_equal(sem_init(&freed, 0, 0), 0);

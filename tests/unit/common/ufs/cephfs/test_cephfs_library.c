@@ -1,4 +1,4 @@
-/* Our declarations of libcephfs against its own header, where that is installed (libcephfs-dev). */
+/* Check our libcephfs declarations against its header, if libcephfs-dev is installed. */
 #define _FILE_OFFSET_BITS 64
 #define ceph_statx our_statx
 #include "common/ufs/cephfs/cephfs_library.h"
@@ -36,7 +36,7 @@ _Static_assert(CEPHFS_WANT_STATUS == CEPH_STATX_BASIC_STATS &&
                "constants");
 #endif
 
-static void the_library_is_there_or_its_package_is_named(void **state)
+static void library_loads_or_error_names_its_package(void **state)
 {
     const struct cephfs_library *library;
     struct alx_error err;
@@ -53,7 +53,7 @@ static void the_library_is_there_or_its_package_is_named(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_library_is_there_or_its_package_is_named),
+        cmocka_unit_test(library_loads_or_error_names_its_package),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

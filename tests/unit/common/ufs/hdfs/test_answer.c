@@ -1,4 +1,4 @@
-/* What name nodes and HttpFS answer, also when it is cut. */
+/* Tests for parsing name node and HttpFS replies, including truncated ones. */
 #include "ufs_fixture.h"
 
 #include "common/ufs/hdfs/answer.h"
@@ -14,7 +14,7 @@
     "{\"DirectoryListing\":{\"partialListing\":{\"FileStatuses\":{\"FileStatus\":[" entries        \
     "]}},\"remainingEntries\":" left "}}"
 
-static struct hdfs_reply answer(const char *text)
+static struct hdfs_reply make_reply(const char *text)
 {
     return (struct hdfs_reply){text, strlen(text)};
 }
@@ -25,7 +25,7 @@ static void reads_a_status(void **state)
     struct alx_error err;
 
     (void)state;
-    assert_ok(hdfs_reply_status(answer("{\"FileStatus\":" FILE_A "}"), &status, &err), &err);
+    assert_ok(hdfs_reply_status(make_reply("{\"FileStatus\":" FILE_A "}"), &status, &err), &err);
     assert_int_equal(status.type, UFS_FILE);
     assert_int_equal(status.length_bytes, 5);
     assert_int_equal(status.mode, 01755);
@@ -36,10 +36,10 @@ static void reads_a_status(void **state)
     hdfs_status_set_time(&status, 255);
     assert_int_equal(status.mtime_ns, 255000000);
     assert_string_equal(status.content_hash, "11-5-ff");
-    assert_int_equal(hdfs_reply_status(answer("{\"FileStatus\":" LINK_C "}"), &status, &err),
+    assert_int_equal(hdfs_reply_status(make_reply("{\"FileStatus\":" LINK_C "}"), &status, &err),
                      ALX_FAILED_PRECONDITION);
-    assert_int_equal(hdfs_reply_status(answer("<html>"), &status, &err), ALX_UNAVAILABLE);
-    assert_int_equal(hdfs_reply_status(answer(""), &status, &err), ALX_UNAVAILABLE);
+    assert_int_equal(hdfs_reply_status(make_reply("<html>"), &status, &err), ALX_UNAVAILABLE);
+    assert_int_equal(hdfs_reply_status(make_reply(""), &status, &err), ALX_UNAVAILABLE);
 }
 
 struct seen {
@@ -47,7 +47,7 @@ struct seen {
     unsigned stop_after;
 };
 
-static bool see(void *context, const char *name, const struct ufs_status *status)
+static bool record_entry(void *context, const char *name, const struct ufs_status *status)
 {
     struct seen *seen = context;
 
@@ -56,12 +56,12 @@ static bool see(void *context, const char *name, const struct ufs_status *status
     return --seen->stop_after > 0;
 }
 
-static enum alx_code page_of(struct hdfs_reply text, struct seen *seen, struct hdfs_page *page)
+static enum alx_code parse_page(struct hdfs_reply text, struct seen *seen, struct hdfs_page *page)
 {
     struct alx_error err;
 
     *seen = (struct seen){.stop_after = 10};
-    return hdfs_reply_page(text, see, seen, page, &err);
+    return hdfs_reply_page(text, record_entry, seen, page, &err);
 }
 
 static void reads_a_page(void **state)
@@ -70,18 +70,19 @@ static void reads_a_page(void **state)
     struct seen seen;
 
     (void)state;
-    assert_int_equal(page_of(answer(PAGE(FILE_A ",\n" DIRECTORY_B "," LINK_C, "7")), &seen, &page),
-                     ALX_OK);
+    assert_int_equal(
+        parse_page(make_reply(PAGE(FILE_A ",\n" DIRECTORY_B "," LINK_C, "7")), &seen, &page),
+        ALX_OK);
     assert_string_equal(seen.names, "a ]},b\"[ ");
     assert_int_equal(page.count, 3);
     assert_int_equal(page.left, 7);
     assert_string_equal(page.last, "c");
-    assert_int_equal(page_of(answer(PAGE("", "0")), &seen, &page), ALX_OK);
+    assert_int_equal(parse_page(make_reply(PAGE("", "0")), &seen, &page), ALX_OK);
     assert_int_equal(page.count, 0);
     assert_int_equal(page.left, 0);
 }
 
-static void a_page_that_is_cut_is_none(void **state)
+static void truncated_page_is_rejected(void **state)
 {
     static const char whole[] = PAGE(FILE_A "," DIRECTORY_B, "0");
     struct hdfs_page page;
@@ -89,33 +90,35 @@ static void a_page_that_is_cut_is_none(void **state)
 
     (void)state;
     for (size_t bytes = 0; bytes < sizeof(whole) - 1; bytes++) {
-        char *cut = malloc(bytes + 1); /* so that a sanitizer sees who reads on */
+        char *truncated = malloc(bytes + 1); /* lets a sanitizer catch overreads */
 
-        assert_non_null(cut);
-        memcpy(cut, whole, bytes);
-        assert_int_equal(page_of((struct hdfs_reply){cut, bytes}, &seen, &page), ALX_UNAVAILABLE);
-        free(cut);
+        assert_non_null(truncated);
+        memcpy(truncated, whole, bytes);
+        assert_int_equal(parse_page((struct hdfs_reply){truncated, bytes}, &seen, &page),
+                         ALX_UNAVAILABLE);
+        free(truncated);
     }
 }
 
-static void a_page_has_names_alone(void **state)
+static void page_with_invalid_entries_is_rejected(void **state)
 {
     struct hdfs_page page;
     struct seen seen;
 
     (void)state;
     assert_int_equal(
-        page_of(answer(PAGE("{\"pathSuffix\":\"\",\"type\":\"FILE\"}", "0")), &seen, &page),
-        ALX_NOT_FOUND); /* it is a file's */
+        parse_page(make_reply(PAGE("{\"pathSuffix\":\"\",\"type\":\"FILE\"}", "0")), &seen, &page),
+        ALX_NOT_FOUND); /* the listed path is a file */
     assert_int_equal(
-        page_of(answer(PAGE("{\"pathSuffix\":\"../x\",\"type\":\"FILE\"}", "0")), &seen, &page),
+        parse_page(make_reply(PAGE("{\"pathSuffix\":\"../x\",\"type\":\"FILE\"}", "0")), &seen,
+                   &page),
         ALX_UNAVAILABLE);
-    assert_int_equal(
-        page_of(answer(PAGE("{\"pathSuffix\":\"..\",\"type\":\"FILE\"}", "0")), &seen, &page),
-        ALX_UNAVAILABLE);
-    assert_int_equal(page_of(answer(PAGE("{\"type\":\"FILE\"}", "-1")), &seen, &page),
+    assert_int_equal(parse_page(make_reply(PAGE("{\"pathSuffix\":\"..\",\"type\":\"FILE\"}", "0")),
+                                &seen, &page),
+                     ALX_UNAVAILABLE);
+    assert_int_equal(parse_page(make_reply(PAGE("{\"type\":\"FILE\"}", "-1")), &seen, &page),
                      ALX_NOT_FOUND);
-    assert_int_equal(page_of(answer(PAGE("", "-1")), &seen, &page), ALX_UNAVAILABLE);
+    assert_int_equal(parse_page(make_reply(PAGE("", "-1")), &seen, &page), ALX_UNAVAILABLE);
 }
 
 static void a_visitor_may_stop(void **state)
@@ -125,13 +128,14 @@ static void a_visitor_may_stop(void **state)
     struct alx_error err;
 
     (void)state;
-    assert_ok(hdfs_reply_page(answer(PAGE(FILE_A "," DIRECTORY_B, "7")), see, &seen, &page, &err),
+    assert_ok(hdfs_reply_page(make_reply(PAGE(FILE_A "," DIRECTORY_B, "7")), record_entry, &seen,
+                              &page, &err),
               &err);
     assert_true(page.stopped);
     assert_string_equal(seen.names, "a ");
 }
 
-static void errors_are_what_the_server_calls_them(void **state)
+static void maps_remote_exceptions_to_error_codes(void **state)
 {
     static const struct {
         int status;
@@ -158,27 +162,27 @@ static void errors_are_what_the_server_calls_them(void **state)
         (void)snprintf(text, sizeof(text),
                        "{\"RemoteException\":{\"exception\":\"%s\",\"message\":\"%s\"}}",
                        cases[i].exception, cases[i].message);
-        assert_int_equal(hdfs_reply_fail(cases[i].status, answer(text), &err), cases[i].code);
+        assert_int_equal(hdfs_reply_fail(cases[i].status, make_reply(text), &err), cases[i].code);
         assert_int_equal(err.posix, cases[i].posix);
         assert_non_null(strstr(err.message, cases[i].message));
-        assert_int_equal(hdfs_reply_is_transient(cases[i].status, answer(text)),
+        assert_int_equal(hdfs_reply_is_transient(cases[i].status, make_reply(text)),
                          strcmp(cases[i].exception, "StandbyException") == 0);
     }
-    assert_int_equal(hdfs_reply_fail(401, answer("<html>"), &err), ALX_PERMISSION_DENIED);
+    assert_int_equal(hdfs_reply_fail(401, make_reply("<html>"), &err), ALX_PERMISSION_DENIED);
     assert_non_null(strstr(err.message, "alluxd.underfs.hdfs.token"));
-    assert_int_equal(hdfs_reply_fail(503, answer("<html>"), &err), ALX_UNAVAILABLE);
-    assert_true(hdfs_reply_is_transient(503, answer("<html>")));
-    assert_false(hdfs_reply_is_transient(404, answer("<html>")));
+    assert_int_equal(hdfs_reply_fail(503, make_reply("<html>"), &err), ALX_UNAVAILABLE);
+    assert_true(hdfs_reply_is_transient(503, make_reply("<html>")));
+    assert_false(hdfs_reply_is_transient(404, make_reply("<html>")));
 }
 
-static void an_error_has_no_stack_of_java(void **state)
+static void error_omits_the_java_stack_trace(void **state)
 {
     static const char text[] = "{\"RemoteException\":{\"exception\":\"AccessControlException\","
                                "\"message\":\"Permission denied: user=a\\n\\tat org.apache\"}}";
     struct alx_error err;
 
     (void)state;
-    assert_int_equal(hdfs_reply_fail(403, answer(text), &err), ALX_PERMISSION_DENIED);
+    assert_int_equal(hdfs_reply_fail(403, make_reply(text), &err), ALX_PERMISSION_DENIED);
     assert_string_equal(err.message, "Permission denied: user=a (AccessControlException)");
 }
 
@@ -187,11 +191,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(reads_a_status),
         cmocka_unit_test(reads_a_page),
-        cmocka_unit_test(a_page_that_is_cut_is_none),
-        cmocka_unit_test(a_page_has_names_alone),
+        cmocka_unit_test(truncated_page_is_rejected),
+        cmocka_unit_test(page_with_invalid_entries_is_rejected),
         cmocka_unit_test(a_visitor_may_stop),
-        cmocka_unit_test(errors_are_what_the_server_calls_them),
-        cmocka_unit_test(an_error_has_no_stack_of_java),
+        cmocka_unit_test(maps_remote_exceptions_to_error_codes),
+        cmocka_unit_test(error_omits_the_java_stack_trace),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

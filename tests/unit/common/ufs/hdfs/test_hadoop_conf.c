@@ -1,4 +1,4 @@
-/* Hadoop's configuration files, and the servers that a URI means by them. */
+/* Tests for Hadoop configuration files, and for resolving a URI to servers with them. */
 #include "ufs_fixture.h"
 
 #include "common/ufs/hdfs/address.h"
@@ -34,7 +34,7 @@ static struct hadoop_conf *load(const char *text)
     return load_all(&text, 1);
 }
 
-static void a_later_file_counts_more_but_for_what_is_final(void **state)
+static void later_file_overrides_all_but_final_values(void **state)
 {
     const char *const texts[] = {
         "<!-- a comment --><property><name> a </name><value>\n  1 &amp; 2 </value>"
@@ -54,7 +54,7 @@ static void a_later_file_counts_more_but_for_what_is_final(void **state)
     hadoop_conf_free(conf);
 }
 
-static void values_may_name_others(void **state)
+static void expands_variable_references(void **state)
 {
     struct hadoop_conf *conf =
         load(PROPERTY("host", "nn") PROPERTY("address", "${host}:${port}") PROPERTY("port", "1")
@@ -69,7 +69,7 @@ static void values_may_name_others(void **state)
     hadoop_conf_free(conf);
 }
 
-static void says_what_is_wrong_with_a_file(void **state)
+static void reports_malformed_and_missing_files(void **state)
 {
     static const char *const texts[] = {"<configuration><property>", "<html></html>", ""};
     char path[] = "/tmp/alx-hadoop-XXXXXX";
@@ -105,8 +105,9 @@ static void says_what_is_wrong_with_a_file(void **state)
     PROPERTY("dfs.namenode.rpc-address.two", "nn3:9000")                                           \
     PROPERTY("fs.defaultFS", "hdfs://one/")
 
-/* The servers that @scheme://@root means, with a blank after each, and the path; " ?": they are guessed. */
-static const char *find(const char *text, const char *scheme, const char *root)
+/* Resolve @scheme://@root. Return the servers, each followed by a space, then the path. A trailing
+ * " ?" means that the servers were guessed. */
+static const char *resolve_uri(const char *text, const char *scheme, const char *root)
 {
     static char out[1024];
     const struct hdfs_uri uri = {.scheme = scheme, .root = root};
@@ -127,54 +128,58 @@ static const char *find(const char *text, const char *scheme, const char *root)
     return strcat(strcat(out, address.root), address.guessed ? " ?" : "");
 }
 
-static void without_a_configuration_the_ports_are_those_of_hadoop(void **state)
+static void ports_default_to_those_of_hadoop(void **state)
 {
     (void)state;
-    assert_string_equal(find("", "hdfs", "nn:8020/a/b/"), "http://nn:9870 /a/b ?");
-    assert_string_equal(find("", "hdfs", "nn"), "http://nn:9870  ?");
-    assert_string_equal(find("", "webhdfs", "nn/a b"), "http://nn:9870 /a b");
-    assert_string_equal(find("", "webhdfs", "nn:1//"), "http://nn:1 ");
-    assert_string_equal(find("", "swebhdfs", "nn/"), "https://nn:9871 ");
-    assert_string_equal(find("", "httpfs", "gate"), "http://gate:14000 ");
-    assert_string_equal(find("", "webhdfs", "[::1]:7/a"), "http://[::1]:7 /a");
-    assert_string_equal(find("", "hdfs", "/a"), "none");
-    assert_string_equal(find("", "hdfs", ":8020/a"), "none");
+    assert_string_equal(resolve_uri("", "hdfs", "nn:8020/a/b/"), "http://nn:9870 /a/b ?");
+    assert_string_equal(resolve_uri("", "hdfs", "nn"), "http://nn:9870  ?");
+    assert_string_equal(resolve_uri("", "webhdfs", "nn/a b"), "http://nn:9870 /a b");
+    assert_string_equal(resolve_uri("", "webhdfs", "nn:1//"), "http://nn:1 ");
+    assert_string_equal(resolve_uri("", "swebhdfs", "nn/"), "https://nn:9871 ");
+    assert_string_equal(resolve_uri("", "httpfs", "gate"), "http://gate:14000 ");
+    assert_string_equal(resolve_uri("", "webhdfs", "[::1]:7/a"), "http://[::1]:7 /a");
+    assert_string_equal(resolve_uri("", "hdfs", "/a"), "none");
+    assert_string_equal(resolve_uri("", "hdfs", ":8020/a"), "none");
 }
 
-static void a_name_service_is_all_its_name_nodes(void **state)
+static void name_service_resolves_to_all_its_name_nodes(void **state)
 {
     (void)state;
-    assert_string_equal(find(SERVICES, "hdfs", "one/a"), "http://nn1:50070 http://nn2:50071 /a");
-    assert_string_equal(find(SERVICES, "webhdfs", "one/a"), "http://nn1:50070 http://nn2:50071 /a");
-    assert_string_equal(find(SERVICES, "hdfs", "/a"), "http://nn1:50070 http://nn2:50071 /a");
-    assert_string_equal(find(SERVICES, "hdfs", "two"), "http://nn3:9870 ");
-    /* A name node by its own address, and one that the configuration does not know. */
-    assert_string_equal(find(SERVICES, "hdfs", "nn2/a"), "http://nn2:50071 /a");
-    assert_string_equal(find(SERVICES, "hdfs", "nn3:9000/a"), "http://nn3:9870 /a");
-    assert_string_equal(find(SERVICES, "hdfs", "other:8020/a"), "http://other:9870 /a ?");
+    assert_string_equal(resolve_uri(SERVICES, "hdfs", "one/a"),
+                        "http://nn1:50070 http://nn2:50071 /a");
+    assert_string_equal(resolve_uri(SERVICES, "webhdfs", "one/a"),
+                        "http://nn1:50070 http://nn2:50071 /a");
+    assert_string_equal(resolve_uri(SERVICES, "hdfs", "/a"),
+                        "http://nn1:50070 http://nn2:50071 /a");
+    assert_string_equal(resolve_uri(SERVICES, "hdfs", "two"), "http://nn3:9870 ");
+    /* A name node given by its own address, and one that is not in the configuration. */
+    assert_string_equal(resolve_uri(SERVICES, "hdfs", "nn2/a"), "http://nn2:50071 /a");
+    assert_string_equal(resolve_uri(SERVICES, "hdfs", "nn3:9000/a"), "http://nn3:9870 /a");
+    assert_string_equal(resolve_uri(SERVICES, "hdfs", "other:8020/a"), "http://other:9870 /a ?");
 }
 
-static void the_configuration_says_where_the_web_is(void **state)
+static void http_address_comes_from_the_configuration(void **state)
 {
     (void)state;
     assert_string_equal(
-        find(PROPERTY("dfs.namenode.http-address", "0.0.0.0:1234"), "hdfs", "nn:8020/a"),
+        resolve_uri(PROPERTY("dfs.namenode.http-address", "0.0.0.0:1234"), "hdfs", "nn:8020/a"),
         "http://nn:1234 /a");
-    assert_string_equal(find(PROPERTY("dfs.http.policy", "HTTPS_ONLY") SERVICES, "hdfs", "one/a"),
-                        "https://nn1:50470 https://nn2:9871 /a");
-    assert_string_equal(find(PROPERTY("dfs.http.policy", "HTTPS_ONLY"), "hdfs", "nn/a"),
+    assert_string_equal(
+        resolve_uri(PROPERTY("dfs.http.policy", "HTTPS_ONLY") SERVICES, "hdfs", "one/a"),
+        "https://nn1:50470 https://nn2:9871 /a");
+    assert_string_equal(resolve_uri(PROPERTY("dfs.http.policy", "HTTPS_ONLY"), "hdfs", "nn/a"),
                         "https://nn:9871 /a ?");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_later_file_counts_more_but_for_what_is_final),
-        cmocka_unit_test(values_may_name_others),
-        cmocka_unit_test(says_what_is_wrong_with_a_file),
-        cmocka_unit_test(without_a_configuration_the_ports_are_those_of_hadoop),
-        cmocka_unit_test(a_name_service_is_all_its_name_nodes),
-        cmocka_unit_test(the_configuration_says_where_the_web_is),
+        cmocka_unit_test(later_file_overrides_all_but_final_values),
+        cmocka_unit_test(expands_variable_references),
+        cmocka_unit_test(reports_malformed_and_missing_files),
+        cmocka_unit_test(ports_default_to_those_of_hadoop),
+        cmocka_unit_test(name_service_resolves_to_all_its_name_nodes),
+        cmocka_unit_test(http_address_comes_from_the_configuration),
     };
 
     if (setenv("ALX_TEST_HOME", "/home", 1) != 0) {

@@ -1,4 +1,4 @@
-/* Each place that keys may come from, behind a server that stands for AWS. */
+/* Tests for each source of S3 credentials, against a fake AWS server. */
 #include "ufs_fixture.h"
 
 #include "common/ufs/s3/credentials.h"
@@ -27,7 +27,7 @@ static const char *const variables[] = {
     "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
 };
 
-static int forget_variables(void **state)
+static int reset_environment(void **state)
 {
     (void)state;
     for (size_t i = 0; i < sizeof(variables) / sizeof(variables[0]); i++) {
@@ -38,9 +38,10 @@ static int forget_variables(void **state)
     return 0;
 }
 
-static const struct s3_credentials_options of_aws = {.aws = true, .region = "us-east-1"};
+static const struct s3_credentials_options aws_options = {.aws = true, .region = "us-east-1"};
 
-/* The headers that a request gets, one a line; "": it is anonymous. */
+/* Sign a request. Return the values of the added headers, one per line, or "" if it is
+ * anonymous. */
 static const char *sign(struct s3_credentials *credentials)
 {
     static char out[4096];
@@ -61,17 +62,17 @@ static const char *sign(struct s3_credentials *credentials)
     return out;
 }
 
-/* The keys are @id's, and its token, if not NULL, is sent along. */
+/* Assert that requests are signed with key @id from @source, and carry @token unless it is NULL. */
 static void assert_keys_of(const char *id, const char *token, const char *source)
 {
     struct s3_credentials *credentials;
     struct alx_error err;
-    char begin[128];
+    char prefix[128];
 
-    assert_ok(s3_credentials_open(&of_aws, &credentials, &err), &err);
-    (void)snprintf(begin, sizeof(begin), "%s%sAWS4-HMAC-SHA256 Credential=%s/",
+    assert_ok(s3_credentials_open(&aws_options, &credentials, &err), &err);
+    (void)snprintf(prefix, sizeof(prefix), "%s%sAWS4-HMAC-SHA256 Credential=%s/",
                    token != NULL ? token : "", token != NULL ? "\n" : "", id);
-    assert_memory_equal(sign(credentials), begin, strlen(begin));
+    assert_memory_equal(sign(credentials), prefix, strlen(prefix));
     assert_non_null(strstr(s3_credentials_source(credentials), source));
     s3_credentials_close(credentials);
 }
@@ -82,14 +83,14 @@ static void without_keys_requests_are_anonymous(void **state)
     struct alx_error err;
 
     (void)state;
-    assert_ok(s3_credentials_open(&of_aws, &credentials, &err), &err);
+    assert_ok(s3_credentials_open(&aws_options, &credentials, &err), &err);
     assert_null(s3_credentials_source(credentials));
     assert_string_equal(sign(credentials), "");
     assert_false(s3_credentials_renew(credentials, &(struct s3_keys_use){0}, true));
     s3_credentials_close(credentials);
 }
 
-static void variables_come_first(void **state)
+static void environment_variables_take_precedence(void **state)
 {
     (void)state;
     (void)setenv("AWS_ACCESS_KEY_ID", "ID", 1);
@@ -128,25 +129,25 @@ static void a_profile_has_keys_and_region(void **state)
     assert_true(s3_region_of_environment(region, sizeof(region)));
     assert_string_equal(region, "far");
     (void)setenv("AWS_PROFILE", "absent", 1);
-    assert_int_equal(s3_credentials_open(&of_aws, &credentials, &err), ALX_PERMISSION_DENIED);
+    assert_int_equal(s3_credentials_open(&aws_options, &credentials, &err), ALX_PERMISSION_DENIED);
     assert_non_null(strstr(err.message, "AWS_PROFILE is \"absent\""));
     assert_non_null(strstr(err.message, path));
     (void)setenv("AWS_PROFILE", "program", 1);
-    assert_int_equal(s3_credentials_open(&of_aws, &credentials, &err), ALX_PERMISSION_DENIED);
+    assert_int_equal(s3_credentials_open(&aws_options, &credentials, &err), ALX_PERMISSION_DENIED);
     assert_non_null(strstr(err.message, "by credential_process, which is not supported"));
     (void)unlink(path);
 }
 
 /* --- Roles --- */
 
-/* Keys with a number that grows, the first ones for a minute. */
-static bool answer_aws(void *context, struct server_request *request)
+/* Serve numbered keys. The first ones expire after a minute. */
+static bool serve_aws(void *context, struct server_request *request)
 {
     static const char *const json = "{\"AccessKeyId\": \"ROLE%u\", \"SecretAccessKey\": \"s\","
                                     " \"Token\": \"t%u\", \"Expiration\": \"%s\"}";
-    atomic_uint *asked = context;
+    atomic_uint *issued = context;
     char body[512], secret[64] = "";
-    time_t expires = time(NULL) + (*asked == 0 ? 60 : 3600);
+    time_t expires = time(NULL) + (*issued == 0 ? 60 : 3600);
     char text[32];
     struct tm tm;
 
@@ -175,18 +176,18 @@ static bool answer_aws(void *context, struct server_request *request)
         server_answer_text(request, "200 OK", "", "my-role\n");
         return true;
     }
-    (void)snprintf(body, sizeof(body), json, *asked, *asked, text);
-    (void)atomic_fetch_add(asked, 1);
+    (void)snprintf(body, sizeof(body), json, *issued, *issued, text);
+    (void)atomic_fetch_add(issued, 1);
     server_answer_text(request, "200 OK", "", body);
     return true;
 }
 
-static void a_web_identity_becomes_keys(void **state)
+static void web_identity_is_exchanged_for_keys(void **state)
 {
     char path[] = "/tmp/alx-token-XXXXXX";
     int fd = mkstemp(path);
-    atomic_uint asked = 0;
-    struct server *server = server_start(answer_aws, &asked);
+    atomic_uint issued = 0;
+    struct server *server = server_start(serve_aws, &issued);
 
     (void)state;
     assert_true(fd >= 0 && close(fd) == 0);
@@ -199,10 +200,10 @@ static void a_web_identity_becomes_keys(void **state)
     (void)unlink(path);
 }
 
-static void a_containers_role_has_keys(void **state)
+static void container_role_provides_keys(void **state)
 {
-    atomic_uint asked = 0;
-    struct server *server = server_start(answer_aws, &asked);
+    atomic_uint issued = 0;
+    struct server *server = server_start(serve_aws, &issued);
     char url[128];
 
     (void)state;
@@ -213,36 +214,36 @@ static void a_containers_role_has_keys(void **state)
     server_stop(server);
 }
 
-static void keys_of_a_machines_role_are_renewed(void **state)
+static void instance_role_keys_are_renewed(void **state)
 {
-    atomic_uint asked = 0;
-    struct server *server = server_start(answer_aws, &asked);
+    atomic_uint issued = 0;
+    struct server *server = server_start(serve_aws, &issued);
     struct s3_credentials *credentials;
     struct alx_error err;
 
     (void)state;
     (void)unsetenv("AWS_EC2_METADATA_DISABLED");
     (void)setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", server->url, 1);
-    assert_ok(s3_credentials_open(&of_aws, &credentials, &err), &err);
+    assert_ok(s3_credentials_open(&aws_options, &credentials, &err), &err);
     assert_non_null(strstr(sign(credentials), "Credential=ROLE0/"));
     while (strstr(sign(credentials), "Credential=ROLE1/") == NULL) {
         (void)usleep(1000);
     }
-    assert_int_equal(asked, 2);
+    assert_int_equal(issued, 2);
     s3_credentials_close(credentials);
     server_stop(server);
 }
 
-/* --- Keys that a bucket refuses --- */
+/* --- Keys that a bucket rejects --- */
 
 struct bucket {
-    _Atomic(const char *) token; /* the only one that counts */
+    _Atomic(const char *) token; /* the only valid token */
     atomic_uint refused, roles;
-    const char *first_end; /* of the role's keys */
+    const char *first_expiry; /* expiry of the role's first keys */
 };
 
-/* A bucket that gives no reasons, and the role of a container. */
-static bool answer_bucket(void *context, struct server_request *request)
+/* Serve a container role, and a bucket whose errors have no body. */
+static bool serve_bucket(void *context, struct server_request *request)
 {
     struct bucket *bucket = context;
     char text[256] = "";
@@ -253,7 +254,8 @@ static bool answer_bucket(void *context, struct server_request *request)
         (void)snprintf(text, sizeof(text),
                        "{\"AccessKeyId\": \"i\", \"SecretAccessKey\": \"s\", \"Token\": \"%s\", "
                        "\"Expiration\": \"%s\"}",
-                       first ? "old" : "new", first ? bucket->first_end : "2999-01-01T00:00:00Z");
+                       first ? "old" : "new",
+                       first ? bucket->first_expiry : "2999-01-01T00:00:00Z");
         server_answer_text(request, "200 OK", "", text);
     } else if (server_header(request, "x-amz-security-token", text, sizeof(text)) &&
                strcmp(text, bucket->token) == 0) {
@@ -277,7 +279,7 @@ static struct ufs *open_bucket(const struct server *server)
 
 static struct server *start_role(struct bucket *bucket)
 {
-    struct server *server = server_start(answer_bucket, bucket);
+    struct server *server = server_start(serve_bucket, bucket);
     char url[128];
 
     (void)snprintf(url, sizeof(url), "%s/role", server->url);
@@ -285,9 +287,9 @@ static struct server *start_role(struct bucket *bucket)
     return server;
 }
 
-static void a_request_waits_for_keys_that_have_run_out(void **state)
+static void request_waits_for_renewal_of_expired_keys(void **state)
 {
-    struct bucket bucket = {.token = "new", .first_end = "2020-01-01T00:00:00Z"};
+    struct bucket bucket = {.token = "new", .first_expiry = "2020-01-01T00:00:00Z"};
     struct server *server = start_role(&bucket);
 
     (void)state;
@@ -296,9 +298,9 @@ static void a_request_waits_for_keys_that_have_run_out(void **state)
     server_stop(server);
 }
 
-static void keys_that_are_refused_before_their_end_are_renewed(void **state)
+static void keys_rejected_before_expiry_are_renewed(void **state)
 {
-    struct bucket bucket = {.token = "old", .first_end = "2999-01-01T00:00:00Z"};
+    struct bucket bucket = {.token = "old", .first_expiry = "2999-01-01T00:00:00Z"};
     struct server *server = start_role(&bucket);
     struct ufs *ufs = open_bucket(server);
     struct ufs_status status;
@@ -311,12 +313,12 @@ static void keys_that_are_refused_before_their_end_are_renewed(void **state)
     server_stop(server);
 }
 
-static void a_profile_is_read_again_when_its_keys_are_refused(void **state)
+static void profile_is_reloaded_when_its_keys_are_rejected(void **state)
 {
     char path[] = "/tmp/alx-keys-XXXXXX";
     int fd = mkstemp(path);
     struct bucket bucket = {.token = "old"};
-    struct server *server = server_start(answer_bucket, &bucket);
+    struct server *server = server_start(serve_bucket, &bucket);
     struct ufs_status status;
     struct alx_error err;
     struct ufs *ufs;
@@ -329,7 +331,7 @@ static void a_profile_is_read_again_when_its_keys_are_refused(void **state)
     ufs = open_bucket(server);
     bucket.token = "new";
     assert_int_equal(ufs_stat(ufs, "/a", &status, &err),
-                     ALX_INVALID_ARGUMENT); /* and not for ever */
+                     ALX_INVALID_ARGUMENT); /* does not retry forever */
     assert_in_range(bucket.refused, 2, 10); /* HEAD, then GET for the reason */
     write_file(path,
                "[default]\naws_access_key_id=i\naws_secret_access_key=s\naws_session_token=new\n");
@@ -339,10 +341,10 @@ static void a_profile_is_read_again_when_its_keys_are_refused(void **state)
     (void)unlink(path);
 }
 
-static void variables_name_the_endpoint_where_no_property_does(void **state)
+static void endpoint_falls_back_to_environment_variables(void **state)
 {
-    struct bucket bucket = {.token = "old", .first_end = "2999-01-01T00:00:00Z"};
-    struct server *server = server_start(answer_bucket, &bucket);
+    struct bucket bucket = {.token = "old", .first_expiry = "2999-01-01T00:00:00Z"};
+    struct server *server = server_start(serve_bucket, &bucket);
     struct alx_error err;
     struct ufs *ufs;
 
@@ -365,18 +367,16 @@ static void variables_name_the_endpoint_where_no_property_does(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(without_keys_requests_are_anonymous, forget_variables),
-        cmocka_unit_test_setup(variables_come_first, forget_variables),
-        cmocka_unit_test_setup(a_profile_has_keys_and_region, forget_variables),
-        cmocka_unit_test_setup(a_web_identity_becomes_keys, forget_variables),
-        cmocka_unit_test_setup(a_containers_role_has_keys, forget_variables),
-        cmocka_unit_test_setup(keys_of_a_machines_role_are_renewed, forget_variables),
-        cmocka_unit_test_setup(a_request_waits_for_keys_that_have_run_out, forget_variables),
-        cmocka_unit_test_setup(keys_that_are_refused_before_their_end_are_renewed,
-                               forget_variables),
-        cmocka_unit_test_setup(a_profile_is_read_again_when_its_keys_are_refused, forget_variables),
-        cmocka_unit_test_setup(variables_name_the_endpoint_where_no_property_does,
-                               forget_variables),
+        cmocka_unit_test_setup(without_keys_requests_are_anonymous, reset_environment),
+        cmocka_unit_test_setup(environment_variables_take_precedence, reset_environment),
+        cmocka_unit_test_setup(a_profile_has_keys_and_region, reset_environment),
+        cmocka_unit_test_setup(web_identity_is_exchanged_for_keys, reset_environment),
+        cmocka_unit_test_setup(container_role_provides_keys, reset_environment),
+        cmocka_unit_test_setup(instance_role_keys_are_renewed, reset_environment),
+        cmocka_unit_test_setup(request_waits_for_renewal_of_expired_keys, reset_environment),
+        cmocka_unit_test_setup(keys_rejected_before_expiry_are_renewed, reset_environment),
+        cmocka_unit_test_setup(profile_is_reloaded_when_its_keys_are_rejected, reset_environment),
+        cmocka_unit_test_setup(endpoint_falls_back_to_environment_variables, reset_environment),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,5 @@
-/* The S3 driver against what SeaweedFS 4.18 and MinIO 2025-01-20 do otherwise than S3, as they were seen to. */
+/* Tests for the S3 driver against the observed deviations from S3 of SeaweedFS 4.18 and MinIO
+ * 2025-01-20. */
 #include "ufs_fixture.h"
 
 #include <pthread.h>
@@ -7,11 +8,11 @@
 #include "unit/common/http/http_server.h"
 
 struct rule {
-    const char *request; /* how it begins: "PUT /bucket/p/d/" */
+    const char *request; /* request line prefix: "PUT /bucket/p/d/" */
     const char *status, *headers, *body;
 };
 
-/* Answers by the first rule that fits, and notes what changes the bucket: "PUT /a DELETE /b ". */
+/* Replies by the first matching rule, and records modifying requests: "PUT /a DELETE /b ". */
 struct dialect {
     const char *server;
     const struct rule *rules;
@@ -19,7 +20,7 @@ struct dialect {
     struct buf changes;
 };
 
-static void note_change(struct dialect *dialect, const struct server_request *request)
+static void record_change(struct dialect *dialect, const struct server_request *request)
 {
     const char *at = (const char *)request->body.data;
 
@@ -33,7 +34,7 @@ static void note_change(struct dialect *dialect, const struct server_request *re
     (void)pthread_mutex_unlock(&dialect->lock);
 }
 
-static bool answer(void *context, struct server_request *request)
+static bool serve_by_rules(void *context, struct server_request *request)
 {
     struct dialect *dialect = context;
     const struct rule *rule = dialect->rules;
@@ -41,7 +42,7 @@ static bool answer(void *context, struct server_request *request)
 
     (void)buf_text(&request->body);
     if (strcmp(request->method, "GET") != 0 && strcmp(request->method, "HEAD") != 0) {
-        note_change(dialect, request);
+        record_change(dialect, request);
     }
     (void)snprintf(line, sizeof(line), "%s %s ", request->method, request->target);
     while (rule->request != NULL && strncmp(line, rule->request, strlen(rule->request)) != 0) {
@@ -57,32 +58,33 @@ static bool answer(void *context, struct server_request *request)
     return true;
 }
 
-struct store {
+struct mock_ufs {
     struct dialect dialect;
     struct server *server;
     struct ufs *ufs;
     struct alx_error err;
 };
 
-static void open_store(struct store *store, const char *server, const struct rule *rules)
+static void open_mock(struct mock_ufs *mock_ufs, const char *server, const struct rule *rules)
 {
-    *store = (struct store){
+    *mock_ufs = (struct mock_ufs){
         .dialect = {.server = server, .rules = rules, .lock = PTHREAD_MUTEX_INITIALIZER}};
-    store->server = server_start(answer, &store->dialect);
+    mock_ufs->server = server_start(serve_by_rules, &mock_ufs->dialect);
 
     const struct ufs_option options[] = {
-        {CONF_ALLUXIO_UNDERFS_S3_ENDPOINT, store->server->url},
+        {CONF_ALLUXIO_UNDERFS_S3_ENDPOINT, mock_ufs->server->url},
         {CONF_S3A_ACCESSKEYID, "id"},
         {CONF_S3A_SECRETKEY, "secret"},
     };
-    assert_ok(ufs_open("s3://bucket/p", options, 3, &store->ufs, &store->err), &store->err);
+    assert_ok(ufs_open("s3://bucket/p", options, 3, &mock_ufs->ufs, &mock_ufs->err),
+              &mock_ufs->err);
 }
 
-static void close_store(struct store *store)
+static void close_mock(struct mock_ufs *mock_ufs)
 {
-    ufs_close(store->ufs);
-    server_stop(store->server);
-    buf_deinit(&store->dialect.changes);
+    ufs_close(mock_ufs->ufs);
+    server_stop(mock_ufs->server);
+    buf_deinit(&mock_ufs->dialect.changes);
 }
 
 #define LIST(prefix) "GET /bucket?encoding-type=url&list-type=2&max-keys=1000&prefix=" prefix
@@ -108,73 +110,74 @@ static const struct rule seaweedfs[] = {
     {NULL, NULL, NULL, NULL},
 };
 
-static bool note_name(void *context, const char *name, const struct ufs_status *status)
+static bool record_name(void *context, const char *name, const struct ufs_status *status)
 {
     (void)status;
     return buf_append_text(context, name);
 }
 
-/* HEAD finds any directory there, and it would go with its last file. */
-static void a_directory_gets_a_marker_whatever_seaweedfs_says(void **state)
+/* On SeaweedFS, HEAD finds any directory, but an unmarked one disappears with its last file. */
+static void seaweedfs_directory_always_gets_a_marker(void **state)
 {
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    open_store(&store, "SeaweedFS 30GB 4.18", seaweedfs);
-    assert_ok(ufs_delete(store.ufs, "/d/x", UFS_FILE, &store.err), &store.err);
-    assert_string_equal(buf_text(&store.dialect.changes), "PUT /p/d/ DELETE /p/d/x ");
-    close_store(&store);
+    open_mock(&mock_ufs, "SeaweedFS 30GB 4.18", seaweedfs);
+    assert_ok(ufs_delete(mock_ufs.ufs, "/d/x", UFS_FILE, &mock_ufs.err), &mock_ufs.err);
+    assert_string_equal(buf_text(&mock_ufs.dialect.changes), "PUT /p/d/ DELETE /p/d/x ");
+    close_mock(&mock_ufs);
 }
 
-/* "/a/b/c" is empty, and nobody has marked it. */
-static void directories_are_renamed_with_all_that_seaweedfs_has_in_them(void **state)
+/* "/a/b/c" is empty and has no marker. */
+static void seaweedfs_rename_includes_unmarked_directories(void **state)
 {
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    open_store(&store, "SeaweedFS 30GB 4.18", seaweedfs);
-    assert_ok(ufs_copy(store.ufs, "/a", "/to", &store.err), &store.err);
-    assert_non_null(strstr(buf_text(&store.dialect.changes), "PUT /p/to/b/c/ "));
-    buf_clear(&store.dialect.changes);
-    assert_ok(ufs_end_copy(store.ufs, "/a", "/to", true, &store.err), &store.err);
-    assert_string_equal(buf_text(&store.dialect.changes),
+    open_mock(&mock_ufs, "SeaweedFS 30GB 4.18", seaweedfs);
+    assert_ok(ufs_copy(mock_ufs.ufs, "/a", "/to", &mock_ufs.err), &mock_ufs.err);
+    assert_non_null(strstr(buf_text(&mock_ufs.dialect.changes), "PUT /p/to/b/c/ "));
+    buf_clear(&mock_ufs.dialect.changes);
+    assert_ok(ufs_end_copy(mock_ufs.ufs, "/a", "/to", true, &mock_ufs.err), &mock_ufs.err);
+    assert_string_equal(buf_text(&mock_ufs.dialect.changes),
                         "POST ?delete= p/a/ POST ?delete= p/a/x p/a/b/ p/a/ "
                         "POST ?delete= p/a/b/y p/a/b/c/ p/a/b/ p/a/ ");
-    close_store(&store);
+    close_mock(&mock_ufs);
 }
 
-/* Its listing has nothing, but that of the directory above names it. */
-static void an_empty_directory_of_seaweedfs_is_there(void **state)
+/* The directory's own listing is empty, but its parent's listing includes it. */
+static void seaweedfs_empty_directory_is_found(void **state)
 {
     struct ufs_status status;
     struct buf names = {0};
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    open_store(&store, "SeaweedFS 30GB 4.18", seaweedfs);
-    assert_ok(ufs_stat(store.ufs, "/empty", &status, &store.err), &store.err);
+    open_mock(&mock_ufs, "SeaweedFS 30GB 4.18", seaweedfs);
+    assert_ok(ufs_stat(mock_ufs.ufs, "/empty", &status, &mock_ufs.err), &mock_ufs.err);
     assert_int_equal(status.type, UFS_DIRECTORY);
-    assert_ok(ufs_list(store.ufs, "/empty", note_name, &names, &store.err), &store.err);
+    assert_ok(ufs_list(mock_ufs.ufs, "/empty", record_name, &names, &mock_ufs.err), &mock_ufs.err);
     assert_int_equal(names.length_bytes, 0);
-    assert_int_equal(ufs_stat(store.ufs, "/none", &status, &store.err), ALX_NOT_FOUND);
-    assert_int_equal(ufs_list(store.ufs, "/none", note_name, &names, &store.err), ALX_NOT_FOUND);
-    close_store(&store);
+    assert_int_equal(ufs_stat(mock_ufs.ufs, "/none", &status, &mock_ufs.err), ALX_NOT_FOUND);
+    assert_int_equal(ufs_list(mock_ufs.ufs, "/none", record_name, &names, &mock_ufs.err),
+                     ALX_NOT_FOUND);
+    close_mock(&mock_ufs);
 }
 
-static void seaweedfs_gets_no_backslashes(void **state)
+static void backslashes_are_rejected_for_seaweedfs(void **state)
 {
     struct ufs_writer *writer;
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    open_store(&store, "SeaweedFS 30GB 4.18", seaweedfs);
-    assert_int_equal(ufs_create(store.ufs, "/a\\b", NULL, &writer, &store.err),
+    open_mock(&mock_ufs, "SeaweedFS 30GB 4.18", seaweedfs);
+    assert_int_equal(ufs_create(mock_ufs.ufs, "/a\\b", NULL, &writer, &mock_ufs.err),
                      ALX_INVALID_ARGUMENT);
-    assert_non_null(strstr(store.err.message, "takes '\\' for '/'"));
-    close_store(&store);
+    assert_non_null(strstr(mock_ufs.err.message, "takes '\\' for '/'"));
+    close_mock(&mock_ufs);
 }
 
-/* Of an upload that was completed it says that it has no parts. */
+/* SeaweedFS reports a completed upload as having no parts. */
 static void an_upload_without_parts_was_completed_or_is_gone(void **state)
 {
     static const struct rule rules[] = {
@@ -186,18 +189,18 @@ static void an_upload_without_parts_was_completed_or_is_gone(void **state)
     };
     struct ufs_hidden done = {.path = "/done", .ticket = "id 2 10 0 - 0123-2 /done"};
     struct ufs_hidden other = {.path = "/other", .ticket = "id 2 10 0 - 0123-2 /other"};
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    open_store(&store, "SeaweedFS 30GB 4.18", rules);
-    assert_ok(ufs_publish(store.ufs, &done, &store.err), &store.err);
-    assert_int_equal(ufs_publish(store.ufs, &other, &store.err), ALX_NOT_FOUND);
-    close_store(&store);
+    open_mock(&mock_ufs, "SeaweedFS 30GB 4.18", rules);
+    assert_ok(ufs_publish(mock_ufs.ufs, &done, &mock_ufs.err), &mock_ufs.err);
+    assert_int_equal(ufs_publish(mock_ufs.ufs, &other, &mock_ufs.err), ALX_NOT_FOUND);
+    close_mock(&mock_ufs);
 }
 
 /* --- MinIO --- */
 
-static void directories_where_all_was_deleted_are_not_listed(void **state)
+static void directories_with_only_deleted_keys_are_not_listed(void **state)
 {
 #define FIRST_KEY(prefix) "GET /bucket?encoding-type=url&list-type=2&max-keys=1&prefix=" prefix " "
     static const struct rule rules[] = {
@@ -209,18 +212,18 @@ static void directories_where_all_was_deleted_are_not_listed(void **state)
         {NULL, NULL, NULL, NULL},
     };
     struct buf names = {0};
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    open_store(&store, "MinIO", rules);
-    assert_ok(ufs_list(store.ufs, "/", note_name, &names, &store.err), &store.err);
+    open_mock(&mock_ufs, "MinIO", rules);
+    assert_ok(ufs_list(mock_ufs.ufs, "/", record_name, &names, &mock_ufs.err), &mock_ufs.err);
     assert_string_equal(buf_text(&names), "afile");
     buf_deinit(&names);
-    close_store(&store);
+    close_mock(&mock_ufs);
 }
 
-/* Names of files may be longer there than those of markers. */
-static void a_directory_that_can_have_no_marker_is_used_all_the_same(void **state)
+/* MinIO accepts longer names for files than for markers. */
+static void directory_is_usable_when_its_marker_is_rejected(void **state)
 {
 #define REFUSED                                                                                    \
     "400 Bad Request", "",                                                                         \
@@ -235,27 +238,27 @@ static void a_directory_that_can_have_no_marker_is_used_all_the_same(void **stat
         {"GET /bucket?", "200 OK", "", LISTED("")},
         {NULL, NULL, NULL, NULL},
     };
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    open_store(&store, "MinIO", rules);
-    assert_ok(ufs_delete(store.ufs, "/long/x", UFS_FILE, &store.err), &store.err);
-    assert_ok(ufs_delete(store.ufs, "/long", UFS_DIRECTORY, &store.err), &store.err);
-    assert_int_equal(ufs_mkdir(store.ufs, "/long", NULL, &store.err), ALX_INVALID_ARGUMENT);
-    assert_non_null(strstr(store.err.message, "the name is too long for the server"));
-    close_store(&store);
+    open_mock(&mock_ufs, "MinIO", rules);
+    assert_ok(ufs_delete(mock_ufs.ufs, "/long/x", UFS_FILE, &mock_ufs.err), &mock_ufs.err);
+    assert_ok(ufs_delete(mock_ufs.ufs, "/long", UFS_DIRECTORY, &mock_ufs.err), &mock_ufs.err);
+    assert_int_equal(ufs_mkdir(mock_ufs.ufs, "/long", NULL, &mock_ufs.err), ALX_INVALID_ARGUMENT);
+    assert_non_null(strstr(mock_ufs.err.message, "the name is too long for the server"));
+    close_mock(&mock_ufs);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_directory_gets_a_marker_whatever_seaweedfs_says),
-        cmocka_unit_test(directories_are_renamed_with_all_that_seaweedfs_has_in_them),
-        cmocka_unit_test(an_empty_directory_of_seaweedfs_is_there),
-        cmocka_unit_test(seaweedfs_gets_no_backslashes),
+        cmocka_unit_test(seaweedfs_directory_always_gets_a_marker),
+        cmocka_unit_test(seaweedfs_rename_includes_unmarked_directories),
+        cmocka_unit_test(seaweedfs_empty_directory_is_found),
+        cmocka_unit_test(backslashes_are_rejected_for_seaweedfs),
         cmocka_unit_test(an_upload_without_parts_was_completed_or_is_gone),
-        cmocka_unit_test(directories_where_all_was_deleted_are_not_listed),
-        cmocka_unit_test(a_directory_that_can_have_no_marker_is_used_all_the_same),
+        cmocka_unit_test(directories_with_only_deleted_keys_are_not_listed),
+        cmocka_unit_test(directory_is_usable_when_its_marker_is_rejected),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,11 +1,11 @@
-/* By which host and path a bucket is asked. */
+/* Tests for the host and path that address a bucket. */
 #include "ufs_fixture.h"
 
 #include "common/ufs/s3/s3_internal.h"
 
 struct example {
     const char *scheme, *root, *options[4][2];
-    const char *url, *region; /* of the key "a b" */
+    const char *url, *region; /* expected for the key "a b" */
 };
 
 #define ENDPOINT CONF_ALLUXIO_UNDERFS_S3_ENDPOINT
@@ -59,7 +59,7 @@ static const struct example examples[] = {
     {"gs", "b", {{0}}, "https://b.storage.googleapis.com/a%20b", "auto"},
 };
 
-/* The configuration with the options of an example; freed by the caller. */
+/* Build a configuration from the options of @example. The caller frees it. */
 static struct conf *configure(const struct example *example)
 {
     struct ufs_option options[4];
@@ -75,7 +75,7 @@ static struct conf *configure(const struct example *example)
     return conf;
 }
 
-static void a_bucket_has_a_host_or_a_path(void **state)
+static void bucket_is_addressed_by_host_or_path(void **state)
 {
     (void)state;
     (void)unsetenv("AWS_REGION");
@@ -102,7 +102,7 @@ static void a_bucket_has_a_host_or_a_path(void **state)
     }
 }
 
-static void what_names_no_bucket_is_refused(void **state)
+static void invalid_bucket_or_endpoint_is_rejected(void **state)
 {
     static const struct example wrong[] = {
         {"s3", "", {{0}}},
@@ -127,8 +127,8 @@ static void what_names_no_bucket_is_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_bucket_has_a_host_or_a_path),
-        cmocka_unit_test(what_names_no_bucket_is_refused),
+        cmocka_unit_test(bucket_is_addressed_by_host_or_path),
+        cmocka_unit_test(invalid_bucket_or_endpoint_is_rejected),
     };
 
     (void)setenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true", 1);

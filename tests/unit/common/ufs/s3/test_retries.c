@@ -28,7 +28,7 @@ static void write_profile(const char *path, const char *token)
     (void)fclose(file);
 }
 
-static bool answer(void *context, struct server_request *request)
+static bool serve_bucket(void *context, struct server_request *request)
 {
     struct bucket *bucket = context;
     char text[256] = "";
@@ -56,7 +56,7 @@ static bool answer(void *context, struct server_request *request)
     return true;
 }
 
-/* @timeout: for all tries of one request. */
+/* @timeout covers all attempts of one request. */
 static void open_bucket(struct bucket *bucket, const char *timeout)
 {
     struct ufs_option options[] = {
@@ -66,7 +66,7 @@ static void open_bucket(struct bucket *bucket, const char *timeout)
         {CONF_S3A_SECRETKEY, "secret"},
     };
 
-    bucket->server = server_start(answer, bucket);
+    bucket->server = server_start(serve_bucket, bucket);
     options[0].value = bucket->server->url;
     assert_ok(ufs_open("s3://bucket", options, bucket->profile != NULL ? 2 : 4, &bucket->ufs,
                        &bucket->err),
@@ -112,18 +112,18 @@ static void a_locked_object_fails_at_once_with_eperm(void **state)
     }
 }
 
-static void a_conflict_gets_a_few_tries_and_is_no_race(void **state)
+static void conflict_is_retried_and_not_reported_as_a_race(void **state)
 {
-    struct bucket brief = {"PUT", "409 Conflict", "ConditionalRequestConflict", NULL, 1};
-    struct bucket lasting = {"PUT", "409 Conflict", "Unheard", NULL, ALWAYS};
+    struct bucket transient = {"PUT", "409 Conflict", "ConditionalRequestConflict", NULL, 1};
+    struct bucket persistent = {"PUT", "409 Conflict", "Unheard", NULL, ALWAYS};
     struct bucket precondition = {"PUT", "412 Precondition Failed", "PreconditionFailed", NULL,
                                   ALWAYS};
 
     (void)state;
-    assert_ok(put(&brief, "1min"), &brief.err);
-    assert_int_equal(put(&lasting, "1min"), ALX_UNKNOWN);
-    assert_int_equal(lasting.requests, 4);
-    assert_non_null(strstr(lasting.err.message, "the reason (Unheard)"));
+    assert_ok(put(&transient, "1min"), &transient.err);
+    assert_int_equal(put(&persistent, "1min"), ALX_UNKNOWN);
+    assert_int_equal(persistent.requests, 4);
+    assert_non_null(strstr(persistent.err.message, "the reason (Unheard)"));
     assert_int_equal(put(&precondition, "1min"), ALX_UNAVAILABLE);
 }
 
@@ -188,7 +188,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_locked_object_fails_at_once_with_eperm),
-        cmocka_unit_test(a_conflict_gets_a_few_tries_and_is_no_race),
+        cmocka_unit_test(conflict_is_retried_and_not_reported_as_a_race),
         cmocka_unit_test(a_damaged_body_is_sent_again),
         cmocka_unit_test(an_archived_object_fails_at_once),
         cmocka_unit_test(an_expired_token_is_an_outage_if_it_can_be_renewed),

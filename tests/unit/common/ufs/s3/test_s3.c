@@ -1,5 +1,5 @@
-/* The S3 driver against servers that say and do what real ones rarely do. What it does with a real one is
- * in test_ufs_suite.c. */
+/* Tests for the S3 driver against fake servers that produce rare replies. test_ufs_suite.c covers a
+ * real server. */
 #include "ufs_fixture.h"
 
 #include <semaphore.h>
@@ -13,13 +13,13 @@
 #define LISTING "<?xml version=\"1.0\"?><ListBucketResult>%s</ListBucketResult>"
 #define ONE_KEY "<IsTruncated>false</IsTruncated><Contents><Key>a</Key><Size>1</Size></Contents>"
 
-struct store {
+struct mock_ufs {
     struct server *server;
     struct ufs *ufs;
     struct alx_error err;
 };
 
-static void answer_listing(struct server_request *request, const char *content)
+static void reply_listing(struct server_request *request, const char *content)
 {
     struct buf text = {0};
 
@@ -28,8 +28,8 @@ static void answer_listing(struct server_request *request, const char *content)
     buf_deinit(&text);
 }
 
-static enum alx_code open_store_with(struct store *store, server_handler_fn handler, void *context,
-                                     struct ufs_option option)
+static enum alx_code open_mock_with(struct mock_ufs *mock_ufs, server_handler_fn handler,
+                                    void *context, struct ufs_option option)
 {
     struct ufs_option options[] = {
         {CONF_ALLUXIO_UNDERFS_S3_ENDPOINT, NULL},
@@ -39,20 +39,21 @@ static enum alx_code open_store_with(struct store *store, server_handler_fn hand
         option,
     };
 
-    *store = (struct store){.server = server_start(handler, context)};
-    options[0].value = store->server->url;
-    return ufs_open("s3://bucket/p", options, option.key != NULL ? 5 : 4, &store->ufs, &store->err);
+    *mock_ufs = (struct mock_ufs){.server = server_start(handler, context)};
+    options[0].value = mock_ufs->server->url;
+    return ufs_open("s3://bucket/p", options, option.key != NULL ? 5 : 4, &mock_ufs->ufs,
+                    &mock_ufs->err);
 }
 
-static enum alx_code open_store(struct store *store, server_handler_fn handler, void *context)
+static enum alx_code open_mock(struct mock_ufs *mock_ufs, server_handler_fn handler, void *context)
 {
-    return open_store_with(store, handler, context, (struct ufs_option){0});
+    return open_mock_with(mock_ufs, handler, context, (struct ufs_option){0});
 }
 
-static void close_store(struct store *store)
+static void close_mock(struct mock_ufs *mock_ufs)
 {
-    ufs_close(store->ufs);
-    server_stop(store->server);
+    ufs_close(mock_ufs->ufs);
+    server_stop(mock_ufs->server);
 }
 
 /* --- Opening --- */
@@ -74,7 +75,7 @@ static bool refuse(void *context, struct server_request *request)
     return true;
 }
 
-static void a_refused_mount_says_what_to_repair(void **state)
+static void failed_mount_reports_what_to_fix(void **state)
 {
     static struct refusal refusals[] = {
         {"403 Forbidden", "InvalidAccessKeyId", ALX_PERMISSION_DENIED,
@@ -86,17 +87,17 @@ static void a_refused_mount_says_what_to_repair(void **state)
         {"400 Bad Request", "IncompleteBody", ALX_UNAVAILABLE, "its disk may be full"},
         {"418 Teapot", "Strange", ALX_UNAVAILABLE, "m (Strange)"},
     };
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
     for (size_t i = 0; i < sizeof(refusals) / sizeof(refusals[0]); i++) {
-        assert_int_equal(open_store(&store, refuse, &refusals[i]), refusals[i].code);
-        assert_non_null(strstr(store.err.message, refusals[i].text));
-        close_store(&store);
+        assert_int_equal(open_mock(&mock_ufs, refuse, &refusals[i]), refusals[i].code);
+        assert_non_null(strstr(mock_ufs.err.message, refusals[i].text));
+        close_mock(&mock_ufs);
     }
 }
 
-static void a_server_that_is_not_there_is_named(void **state)
+static void error_names_the_unreachable_server(void **state)
 {
     const struct ufs_option options[] = {{CONF_ALLUXIO_UNDERFS_S3_ENDPOINT, "http://127.0.0.1:9"},
                                          {CONF_S3A_ACCESSKEYID, "id"},
@@ -117,7 +118,7 @@ static void a_server_that_is_not_there_is_named(void **state)
                      ALX_INVALID_ARGUMENT);
 }
 
-static bool answer_in_region(void *context, struct server_request *request)
+static bool serve_in_region(void *context, struct server_request *request)
 {
     (void)context;
     if (strstr(request->head, "/far-away-1/s3/") == NULL) {
@@ -125,39 +126,39 @@ static bool answer_in_region(void *context, struct server_request *request)
                            "<Error><Code>AuthorizationHeaderMalformed</Code>"
                            "<Region>far-away-1</Region></Error>");
     } else {
-        answer_listing(request, ONE_KEY);
+        reply_listing(request, ONE_KEY);
     }
     return true;
 }
 
-static void the_server_says_the_right_region(void **state)
+static void region_is_learned_from_the_server(void **state)
 {
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    assert_ok(open_store(&store, answer_in_region, NULL), &store.err);
-    assert_int_equal(store.server->requests, 2);
-    close_store(&store);
+    assert_ok(open_mock(&mock_ufs, serve_in_region, NULL), &mock_ufs.err);
+    assert_int_equal(mock_ufs.server->requests, 2);
+    close_mock(&mock_ufs);
 }
 
 /* --- Listings --- */
 
 struct pages {
-    const char *pages[4]; /* the first one answers the opening, the last one all further requests */
+    const char *pages[4]; /* the first is for ufs_open(); the last one repeats */
     atomic_uint next;
 };
 
-static bool answer_pages(void *context, struct server_request *request)
+static bool serve_pages(void *context, struct server_request *request)
 {
     struct pages *pages = context;
     unsigned page = pages->next;
 
     pages->next += pages->pages[page + 1] != NULL;
-    answer_listing(request, pages->pages[page]);
+    reply_listing(request, pages->pages[page]);
     return true;
 }
 
-static bool note_name(void *context, const char *name, const struct ufs_status *status)
+static bool record_name(void *context, const char *name, const struct ufs_status *status)
 {
     struct buf *out = context;
 
@@ -166,14 +167,14 @@ static bool note_name(void *context, const char *name, const struct ufs_status *
 }
 
 static enum alx_code list_pages(const char *first, const char *second, struct buf *out,
-                                struct store *store)
+                                struct mock_ufs *mock_ufs)
 {
     struct pages pages = {{ONE_KEY, first, second}, 0};
     enum alx_code code;
 
-    assert_ok(open_store(store, answer_pages, &pages), &store->err);
-    code = ufs_list(store->ufs, "/d", note_name, out, &store->err);
-    close_store(store);
+    assert_ok(open_mock(mock_ufs, serve_pages, &pages), &mock_ufs->err);
+    code = ufs_list(mock_ufs->ufs, "/d", record_name, out, &mock_ufs->err);
+    close_mock(mock_ufs);
     return code;
 }
 
@@ -181,35 +182,37 @@ static enum alx_code list_pages(const char *first, const char *second, struct bu
 #define PREFIX(name) "<CommonPrefixes><Prefix>p/d/" name "</Prefix></CommonPrefixes>"
 #define MORE "<IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>"
 
-static void odd_keys_are_names_once_or_left_out(void **state)
+static void odd_keys_are_listed_once_or_skipped(void **state)
 {
     struct buf names = {0};
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    /* A file that is a prefix, too; another tool's markers; what no path can name; a prefix twice. */
+    /* Covers a file that is also a prefix, another tool's markers, keys that are not valid paths,
+     * and a repeated prefix. */
     assert_ok(list_pages(MORE KEY("", "0") PREFIX("/") PREFIX("../") PREFIX("b/"),
                          "<EncodingType>url</EncodingType>" PREFIX("b/") KEY("c%2Bd+e%25", "1")
                              KEY("file", "5") KEY("mark", "0") KEY("mark-x", "1") KEY(
                                  "old_$folder$", "0") KEY("z", "0") PREFIX("file/") PREFIX("mark/"),
-                         &names, &store),
-              &store.err);
+                         &names, &mock_ufs),
+              &mock_ufs.err);
     assert_string_equal(buf_text(&names), "b/ c+d e% file mark-x mark/ z ");
     buf_deinit(&names);
 }
 
-static void half_a_listing_is_an_error(void **state)
+static void incomplete_listing_is_an_error(void **state)
 {
     struct buf names = {0};
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    assert_int_equal(list_pages(KEY("x", "1") "<Contents>", NULL, &names, &store), ALX_UNAVAILABLE);
-    assert_int_equal(list_pages(MORE KEY("x", "1"), MORE KEY("x", "1"), &names, &store),
+    assert_int_equal(list_pages(KEY("x", "1") "<Contents>", NULL, &names, &mock_ufs),
+                     ALX_UNAVAILABLE);
+    assert_int_equal(list_pages(MORE KEY("x", "1"), MORE KEY("x", "1"), &names, &mock_ufs),
                      ALX_UNAVAILABLE);
     assert_non_null(
-        strstr(store.err.message, "listing s3://bucket/p/d/: the server sends the same page"));
-    assert_int_equal(list_pages("", NULL, &names, &store), ALX_NOT_FOUND);
+        strstr(mock_ufs.err.message, "listing s3://bucket/p/d/: the server sends the same page"));
+    assert_int_equal(list_pages("", NULL, &names, &mock_ufs), ALX_NOT_FOUND);
     buf_deinit(&names);
 }
 
@@ -234,7 +237,7 @@ static void expect_next(const char *content, const char *next)
 static void a_page_may_end_with_any_key(void **state)
 {
     struct buf names = {0};
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
     expect_next(TOKEN("a&#x01;b&#31;&#x41;&amp;#x01;&#9;"), "a\001b\037A&#x01;\t");
@@ -245,8 +248,8 @@ static void a_page_may_end_with_any_key(void **state)
                 "p/d/a%7A+");
     assert_ok(list_pages(ESCAPED "<IsTruncated>true</IsTruncated>" TOKEN("p/d/a&#x01;")
                              KEY("a%01", "1"),
-                         KEY("b&#x02;", "1"), &names, &store),
-              &store.err);
+                         KEY("b&#x02;", "1"), &names, &mock_ufs),
+              &mock_ufs.err);
     assert_string_equal(buf_text(&names), "a\001 b\002 ");
     buf_deinit(&names);
 }
@@ -259,13 +262,13 @@ static void expect_names(struct ufs_option suffix, const char *page, const char 
 {
     struct pages pages = {{ONE_KEY, page}, 0};
     struct buf names = {0};
-    struct store store;
+    struct mock_ufs mock_ufs;
 
-    assert_ok(open_store_with(&store, answer_pages, &pages, suffix), &store.err);
-    assert_ok(ufs_list(store.ufs, "/d", note_name, &names, &store.err), &store.err);
+    assert_ok(open_mock_with(&mock_ufs, serve_pages, &pages, suffix), &mock_ufs.err);
+    assert_ok(ufs_list(mock_ufs.ufs, "/d", record_name, &names, &mock_ufs.err), &mock_ufs.err);
     assert_string_equal(buf_text(&names), expected);
     buf_deinit(&names);
-    close_store(&store);
+    close_mock(&mock_ufs);
 }
 
 static void a_marker_with_the_suffix_is_listed_as_its_directory(void **state)
@@ -278,11 +281,11 @@ static void a_marker_with_the_suffix_is_listed_as_its_directory(void **state)
     expect_names(SUFFIX(".dir"), KEY("a.dir", "0") KEY("a.txt", "1") PREFIX("a/"), "a/ a.txt ");
 }
 
-/* Has the marker of "/old" alone, and notes the changes. */
-static bool answer_markers(void *context, struct server_request *request)
+/* Serve a bucket that holds only the marker of "/old", and record modifying requests. */
+static bool serve_markers(void *context, struct server_request *request)
 {
     if (strcmp(request->method, "GET") == 0) {
-        answer_listing(request, "");
+        reply_listing(request, "");
     } else if (strcmp(request->method, "HEAD") == 0) {
         server_answer_text(
             request, strcmp(request->target, "/bucket/p/old.dir") == 0 ? "200 OK" : "404 Not Found",
@@ -295,34 +298,34 @@ static bool answer_markers(void *context, struct server_request *request)
     return true;
 }
 
-static void a_marker_with_the_suffix_is_found_made_moved_and_removed(void **state)
+static void suffix_marker_is_found_created_copied_and_deleted(void **state)
 {
     struct buf changes = {0}, names = {0};
     struct ufs_status status;
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    assert_int_equal(open_store_with(&store, answer_markers, &changes, SUFFIX("/x")),
+    assert_int_equal(open_mock_with(&mock_ufs, serve_markers, &changes, SUFFIX("/x")),
                      ALX_INVALID_ARGUMENT);
-    close_store(&store);
-    assert_ok(open_store_with(&store, answer_markers, &changes, SUFFIX(".dir")), &store.err);
-    assert_ok(ufs_stat(store.ufs, "/old", &status, &store.err), &store.err);
+    close_mock(&mock_ufs);
+    assert_ok(open_mock_with(&mock_ufs, serve_markers, &changes, SUFFIX(".dir")), &mock_ufs.err);
+    assert_ok(ufs_stat(mock_ufs.ufs, "/old", &status, &mock_ufs.err), &mock_ufs.err);
     assert_int_equal(status.type, UFS_DIRECTORY);
-    assert_ok(ufs_list(store.ufs, "/old", note_name, &names, &store.err), &store.err);
-    assert_int_equal(ufs_stat(store.ufs, "/new", &status, &store.err), ALX_NOT_FOUND);
-    assert_ok(ufs_mkdir(store.ufs, "/new", &(struct ufs_attributes){.mode = -1}, &store.err),
-              &store.err);
-    assert_ok(ufs_copy(store.ufs, "/old", "/copy", &store.err), &store.err);
-    assert_ok(ufs_end_copy(store.ufs, "/old", "/copy", true, &store.err),
-              &store.err); /* no copy is found */
-    assert_ok(ufs_delete(store.ufs, "/old", UFS_DIRECTORY, &store.err), &store.err);
+    assert_ok(ufs_list(mock_ufs.ufs, "/old", record_name, &names, &mock_ufs.err), &mock_ufs.err);
+    assert_int_equal(ufs_stat(mock_ufs.ufs, "/new", &status, &mock_ufs.err), ALX_NOT_FOUND);
+    assert_ok(ufs_mkdir(mock_ufs.ufs, "/new", &(struct ufs_attributes){.mode = -1}, &mock_ufs.err),
+              &mock_ufs.err);
+    assert_ok(ufs_copy(mock_ufs.ufs, "/old", "/copy", &mock_ufs.err), &mock_ufs.err);
+    assert_ok(ufs_end_copy(mock_ufs.ufs, "/old", "/copy", true, &mock_ufs.err),
+              &mock_ufs.err); /* finds no copy */
+    assert_ok(ufs_delete(mock_ufs.ufs, "/old", UFS_DIRECTORY, &mock_ufs.err), &mock_ufs.err);
     assert_string_equal(buf_text(&changes),
                         "PUT /new.dir PUT /copy.dir DELETE /old/ DELETE /old.dir ");
     buf_deinit(&changes);
-    close_store(&store);
+    close_mock(&mock_ufs);
 }
 
-static void what_is_left_out_is_told_once(void **state)
+static void skipped_keys_are_logged_once(void **state)
 {
     struct pages pages = {{ONE_KEY, PREFIX("a/") KEY("a_$folder$", "0") KEY("lone_$folder$", "0")},
                           0};
@@ -330,25 +333,25 @@ static void what_is_left_out_is_told_once(void **state)
     enum log_level level = log_get_level();
     int fd = mkstemp(path);
     struct buf names = {0};
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    assert_ok(open_store(&store, answer_pages, &pages), &store.err);
-    assert_ok(log_open(path, LOG_LEVEL_WARN, &store.err), &store.err);
+    assert_ok(open_mock(&mock_ufs, serve_pages, &pages), &mock_ufs.err);
+    assert_ok(log_open(path, LOG_LEVEL_WARN, &mock_ufs.err), &mock_ufs.err);
     for (unsigned i = 0; i < 2; i++) {
-        assert_ok(ufs_list(store.ufs, "/d", note_name, &names, &store.err), &store.err);
+        assert_ok(ufs_list(mock_ufs.ufs, "/d", record_name, &names, &mock_ufs.err), &mock_ufs.err);
     }
-    assert_ok(log_open(NULL, level, &store.err), &store.err);
+    assert_ok(log_open(NULL, level, &mock_ufs.err), &mock_ufs.err);
     assert_true(read(fd, text, sizeof(text) - 1) > 0 && close(fd) == 0 && unlink(path) == 0);
     assert_non_null(strstr(text, "count=1 first=\"lone_$folder$\""));
     assert_string_equal(strchr(text, '\n'), "\n");
     buf_deinit(&names);
-    close_store(&store);
+    close_mock(&mock_ufs);
 }
 
-/* --- Who says that something is not there --- */
+/* --- Telling a missing key from a proxy's 404 --- */
 
-/* Each is the answer to some requests; NULL: a listing without keys, or the object "x". */
+/* The reply to each kind of request. NULL gives an empty listing, or the object "x". */
 struct absence {
     _Atomic(const char *) listing, head, object; /* bodies of a 404 */
     const char *headers;
@@ -357,7 +360,7 @@ struct absence {
 #define PROXY_PAGE "<html>404</html>"
 #define NO_SUCH_KEY "<Error><Code>NoSuchKey</Code></Error>"
 
-static bool answer_absent(void *context, struct server_request *request)
+static bool serve_absent(void *context, struct server_request *request)
 {
     struct absence *absence = context;
     bool listing = strstr(request->target, "list-type") != NULL;
@@ -368,83 +371,85 @@ static bool answer_absent(void *context, struct server_request *request)
     if (body != NULL) {
         server_answer_text(request, "404 Not Found", absence->headers, body);
     } else if (listing) {
-        answer_listing(request, "");
+        reply_listing(request, "");
     } else {
         server_answer_text(request, "200 OK", "ETag: \"e\"\r\n", "x");
     }
     return true;
 }
 
-static void the_404_of_a_proxy_is_a_store_that_is_away(void **state)
+static void proxy_404_means_the_ufs_is_unavailable(void **state)
 {
     struct absence absence = {PROXY_PAGE, PROXY_PAGE, PROXY_PAGE, ""};
     struct ufs_reader *reader;
     struct ufs_status status;
     struct buf names = {0};
-    struct store store;
+    struct mock_ufs mock_ufs;
     char data[4];
     size_t got;
 
     (void)state;
-    assert_int_equal(open_store(&store, answer_absent, &absence), ALX_UNAVAILABLE);
-    close_store(&store);
+    assert_int_equal(open_mock(&mock_ufs, serve_absent, &absence), ALX_UNAVAILABLE);
+    close_mock(&mock_ufs);
     absence.listing = NULL;
-    assert_ok(open_store(&store, answer_absent, &absence), &store.err);
-    assert_int_equal(ufs_stat(store.ufs, "/a", &status, &store.err), ALX_UNAVAILABLE);
+    assert_ok(open_mock(&mock_ufs, serve_absent, &absence), &mock_ufs.err);
+    assert_int_equal(ufs_stat(mock_ufs.ufs, "/a", &status, &mock_ufs.err), ALX_UNAVAILABLE);
     absence.listing = PROXY_PAGE;
-    assert_int_equal(ufs_stat(store.ufs, "/", &status, &store.err), ALX_UNAVAILABLE);
-    assert_int_equal(ufs_list(store.ufs, "/d", note_name, &names, &store.err), ALX_UNAVAILABLE);
-    assert_int_equal(ufs_delete(store.ufs, "/a", UFS_FILE, &store.err), ALX_UNAVAILABLE);
-    assert_ok(ufs_open_reader(store.ufs, "/a", &reader, &store.err), &store.err);
-    assert_int_equal(ufs_pread(reader, data, 4, 0, &got, &store.err), ALX_UNAVAILABLE);
-    assert_int_equal(ufs_reader_stat(reader, &status, &store.err), ALX_UNAVAILABLE);
+    assert_int_equal(ufs_stat(mock_ufs.ufs, "/", &status, &mock_ufs.err), ALX_UNAVAILABLE);
+    assert_int_equal(ufs_list(mock_ufs.ufs, "/d", record_name, &names, &mock_ufs.err),
+                     ALX_UNAVAILABLE);
+    assert_int_equal(ufs_delete(mock_ufs.ufs, "/a", UFS_FILE, &mock_ufs.err), ALX_UNAVAILABLE);
+    assert_ok(ufs_open_reader(mock_ufs.ufs, "/a", &reader, &mock_ufs.err), &mock_ufs.err);
+    assert_int_equal(ufs_pread(reader, data, 4, 0, &got, &mock_ufs.err), ALX_UNAVAILABLE);
+    assert_int_equal(ufs_reader_stat(reader, &status, &mock_ufs.err), ALX_UNAVAILABLE);
     ufs_reader_close(reader);
-    close_store(&store);
+    close_mock(&mock_ufs);
 }
 
-static void no_404_ends_a_listing(void **state)
+static void listing_fails_on_404(void **state)
 {
     struct absence absence = {.headers = "x-amz-request-id: 1\r\n"};
     struct buf names = {0};
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    assert_ok(open_store(&store, answer_absent, &absence), &store.err);
+    assert_ok(open_mock(&mock_ufs, serve_absent, &absence), &mock_ufs.err);
     absence.listing = NO_SUCH_KEY;
-    assert_int_equal(ufs_list(store.ufs, "/d", note_name, &names, &store.err), ALX_UNAVAILABLE);
-    close_store(&store);
+    assert_int_equal(ufs_list(mock_ufs.ufs, "/d", record_name, &names, &mock_ufs.err),
+                     ALX_UNAVAILABLE);
+    close_mock(&mock_ufs);
 }
 
-static void a_head_without_a_sender_is_asked_again_by_get(void **state)
+static void head_404_without_request_id_is_confirmed_by_get(void **state)
 {
     struct absence absence = {NULL, "", NO_SUCH_KEY, "x-amz-request-id: 1\r\n"};
     struct absence unsigned_absence = {NULL, "", NO_SUCH_KEY, ""};
     struct ufs_status status;
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    assert_ok(open_store(&store, answer_absent, &absence), &store.err);
-    assert_int_equal(ufs_stat(store.ufs, "/a", &status, &store.err), ALX_NOT_FOUND);
-    assert_int_equal(store.server->requests, 1 + 2); /* HEAD, and a listing */
-    close_store(&store);
-    assert_ok(open_store(&store, answer_absent, &unsigned_absence), &store.err);
-    assert_int_equal(ufs_stat(store.ufs, "/a", &status, &store.err), ALX_NOT_FOUND);
-    assert_int_equal(store.server->requests, 1 + 3);
+    assert_ok(open_mock(&mock_ufs, serve_absent, &absence), &mock_ufs.err);
+    assert_int_equal(ufs_stat(mock_ufs.ufs, "/a", &status, &mock_ufs.err), ALX_NOT_FOUND);
+    assert_int_equal(mock_ufs.server->requests, 1 + 2); /* HEAD, and a listing */
+    close_mock(&mock_ufs);
+    assert_ok(open_mock(&mock_ufs, serve_absent, &unsigned_absence), &mock_ufs.err);
+    assert_int_equal(ufs_stat(mock_ufs.ufs, "/a", &status, &mock_ufs.err), ALX_NOT_FOUND);
+    assert_int_equal(mock_ufs.server->requests, 1 + 3);
     unsigned_absence.object = NULL;
-    assert_ok(ufs_stat(store.ufs, "/a", &status, &store.err), &store.err);
+    assert_ok(ufs_stat(mock_ufs.ufs, "/a", &status, &mock_ufs.err), &mock_ufs.err);
     assert_int_equal(status.length_bytes, 1);
-    close_store(&store);
+    close_mock(&mock_ufs);
 }
 
 /* --- Reading --- */
 
-/* Ignores If-Match, and has another object after two reads. */
-static bool answer_object(void *context, struct server_request *request)
+/* Ignore If-Match, and serve a different object after two reads. */
+static bool serve_object(void *context, struct server_request *request)
 {
     atomic_uint *reads = context;
 
     if (strstr(request->target, "list-type") != NULL) {
-        answer_listing(request, ONE_KEY);
+        reply_listing(request, ONE_KEY);
     } else if (strstr(request->head, "bytes=8-") != NULL) {
         server_answer_text(request, "416 Range Not Satisfiable", "Content-Range: bytes */8\r\n",
                            "");
@@ -464,29 +469,29 @@ static void a_reader_reads_one_version(void **state)
 {
     struct ufs_reader *reader;
     struct ufs_status status;
-    struct store store;
+    struct mock_ufs mock_ufs;
     atomic_uint reads = 0;
     char data[4];
     size_t got;
 
     (void)state;
-    assert_ok(open_store(&store, answer_object, &reads), &store.err);
-    assert_ok(ufs_open_reader(store.ufs, "/a", &reader, &store.err), &store.err);
-    assert_int_equal(store.server->requests, 1); /* nobody asks before the first read */
+    assert_ok(open_mock(&mock_ufs, serve_object, &reads), &mock_ufs.err);
+    assert_ok(ufs_open_reader(mock_ufs.ufs, "/a", &reader, &mock_ufs.err), &mock_ufs.err);
+    assert_int_equal(mock_ufs.server->requests, 1); /* no request before the first read */
     for (unsigned i = 0; i < 2; i++) {
-        assert_ok(ufs_pread(reader, data, 4, 0, &got, &store.err), &store.err);
+        assert_ok(ufs_pread(reader, data, 4, 0, &got, &mock_ufs.err), &mock_ufs.err);
         assert_int_equal(got, 4);
     }
-    assert_ok(ufs_reader_stat(reader, &status, &store.err), &store.err);
+    assert_ok(ufs_reader_stat(reader, &status, &mock_ufs.err), &mock_ufs.err);
     assert_int_equal(status.length_bytes, 8);
     assert_string_equal(status.content_hash, "one");
     assert_int_equal(status.mtime_ns, 784111777000000000);
-    assert_int_equal(store.server->requests, 3);
-    assert_ok(ufs_pread(reader, data, 4, 8, &got, &store.err), &store.err);
+    assert_int_equal(mock_ufs.server->requests, 3);
+    assert_ok(ufs_pread(reader, data, 4, 8, &got, &mock_ufs.err), &mock_ufs.err);
     assert_int_equal(got, 0);
-    assert_int_equal(ufs_pread(reader, data, 4, 0, &got, &store.err), ALX_ABORTED);
+    assert_int_equal(ufs_pread(reader, data, 4, 0, &got, &mock_ufs.err), ALX_ABORTED);
     ufs_reader_close(reader);
-    close_store(&store);
+    close_mock(&mock_ufs);
 }
 
 #define DIGITS "123456789"
@@ -494,17 +499,17 @@ static void a_reader_reads_one_version(void **state)
 
 struct copies {
     const char *headers;
-    const char *bodies[5]; /* the last one answers all further requests */
+    const char *bodies[5]; /* the last one repeats */
     atomic_uint next;
 };
 
-static bool answer_copies(void *context, struct server_request *request)
+static bool serve_copies(void *context, struct server_request *request)
 {
     struct copies *copies = context;
     unsigned copy = copies->next;
 
     if (strstr(request->target, "list-type") != NULL) {
-        answer_listing(request, ONE_KEY);
+        reply_listing(request, ONE_KEY);
         return true;
     }
     copies->next += copies->bodies[copy + 1] != NULL;
@@ -517,25 +522,26 @@ static bool answer_copies(void *context, struct server_request *request)
     return true;
 }
 
-struct poured {
+struct capture {
     struct ufs_read read;
     struct sink sink;
     sem_t ended;
     char text[16];
 };
 
-static bool pour(struct sink *sink, uint64_t at, const void *data, size_t bytes)
+static bool capture_data(struct sink *sink, uint64_t at, const void *data, size_t bytes)
 {
-    memcpy(container_of(sink, struct poured, sink)->text + at, data, bytes);
+    memcpy(container_of(sink, struct capture, sink)->text + at, data, bytes);
     return true;
 }
 
-static void end_pouring(struct ufs_read *read)
+static void end_capture(struct ufs_read *read)
 {
-    (void)sem_post(&container_of(read, struct poured, read)->ended);
+    (void)sem_post(&container_of(read, struct capture, read)->ended);
 }
 
-/* The first @bytes of "/a" take so many @requests. @text NULL: it fails with @code. */
+/* Expected outcome of reading the first @bytes of "/a": it takes @requests requests and returns
+ * @text. If @text is NULL, it fails with @code. */
 struct fetch {
     size_t bytes;
     unsigned requests;
@@ -543,41 +549,42 @@ struct fetch {
     enum alx_code code;
 };
 
-static void expect_fetch(struct store *store, bool by_sink, struct fetch fetch)
+static void expect_fetch(struct mock_ufs *mock_ufs, bool by_sink, struct fetch fetch)
 {
-    struct poured poured = {.read = {.length_bytes = fetch.bytes, .done = end_pouring},
-                            .sink = {pour}};
-    unsigned before = store->server->requests;
+    struct capture capture = {.read = {.length_bytes = fetch.bytes, .done = end_capture},
+                              .sink = {capture_data}};
+    unsigned before = mock_ufs->server->requests;
 
-    poured.read.sink = by_sink ? &poured.sink : NULL;
-    poured.read.data = by_sink ? NULL : poured.text;
-    (void)sem_init(&poured.ended, 0, 0);
-    assert_ok(ufs_open_reader(store->ufs, "/a", &poured.read.reader, &store->err), &store->err);
-    assert_ok(ufs_read_start(&poured.read, &store->err), &store->err);
-    while (sem_wait(&poured.ended) != 0) {
+    capture.read.sink = by_sink ? &capture.sink : NULL;
+    capture.read.data = by_sink ? NULL : capture.text;
+    (void)sem_init(&capture.ended, 0, 0);
+    assert_ok(ufs_open_reader(mock_ufs->ufs, "/a", &capture.read.reader, &mock_ufs->err),
+              &mock_ufs->err);
+    assert_ok(ufs_read_start(&capture.read, &mock_ufs->err), &mock_ufs->err);
+    while (sem_wait(&capture.ended) != 0) {
     }
-    ufs_reader_close(poured.read.reader);
-    assert_int_equal(poured.read.error.code, fetch.code);
-    assert_int_equal(store->server->requests - before, fetch.requests);
+    ufs_reader_close(capture.read.reader);
+    assert_int_equal(capture.read.error.code, fetch.code);
+    assert_int_equal(mock_ufs->server->requests - before, fetch.requests);
     if (fetch.text != NULL) {
-        assert_string_equal(poured.text, fetch.text);
-        assert_int_equal(poured.read.read_bytes, strlen(fetch.text));
+        assert_string_equal(capture.text, fetch.text);
+        assert_int_equal(capture.read.read_bytes, strlen(fetch.text));
     }
 }
 
-/* Into memory, and by pieces. */
+/* Check @fetch twice: into a buffer, and through a sink. */
 static void expect_copies(struct copies *copies, struct fetch fetch)
 {
-    struct store store;
+    struct mock_ufs mock_ufs;
 
-    assert_ok(open_store(&store, answer_copies, copies), &store.err);
-    expect_fetch(&store, false, fetch);
+    assert_ok(open_mock(&mock_ufs, serve_copies, copies), &mock_ufs.err);
+    expect_fetch(&mock_ufs, false, fetch);
     copies->next = 0;
-    expect_fetch(&store, true, fetch);
-    close_store(&store);
+    expect_fetch(&mock_ufs, true, fetch);
+    close_mock(&mock_ufs);
 }
 
-static void an_object_that_was_damaged_on_the_way_is_fetched_again(void **state)
+static void object_corrupted_in_transit_is_fetched_again(void **state)
 {
     static const char *const headers[] = {
         DIGITS_ETAG,
@@ -600,23 +607,22 @@ static void an_object_that_was_damaged_on_the_way_is_fetched_again(void **state)
                   (struct fetch){9, 4, NULL, ALX_UNAVAILABLE});
 }
 
-static void an_object_that_is_damaged_in_the_store_is_read_only_on_demand(void **state)
+static void corrupt_object_is_readable_only_with_checksums_off(void **state)
 {
     struct copies copies = {"x-amz-checksum-crc32: y/Q5Jg==\r\n" DIGITS_ETAG, {"other"}, 0};
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
     expect_copies(&copies, (struct fetch){9, 2, NULL, ALX_FAILED_PRECONDITION});
     copies.headers = DIGITS_ETAG;
-    assert_ok(
-        open_store_with(&store, answer_copies, &copies,
-                        (struct ufs_option){CONF_ALLUXD_UNDERFS_S3_CHECKSUM_ENABLED, "false"}),
-        &store.err);
-    expect_fetch(&store, true, (struct fetch){9, 1, "other", ALX_OK});
-    close_store(&store);
+    assert_ok(open_mock_with(&mock_ufs, serve_copies, &copies,
+                             (struct ufs_option){CONF_ALLUXD_UNDERFS_S3_CHECKSUM_ENABLED, "false"}),
+              &mock_ufs.err);
+    expect_fetch(&mock_ufs, true, (struct fetch){9, 1, "other", ALX_OK});
+    close_mock(&mock_ufs);
 }
 
-static void what_is_no_checksum_of_the_answer_is_passed_over(void **state)
+static void inapplicable_checksums_are_ignored(void **state)
 {
     static const char *const headers[] = {
         "ETag: \"25f9e794323b453885f5181f1b624d0b-2\"\r\n",
@@ -634,29 +640,29 @@ static void what_is_no_checksum_of_the_answer_is_passed_over(void **state)
     expect_copies(&(struct copies){DIGITS_ETAG, {DIGITS}, 0}, (struct fetch){4, 1, "1234", ALX_OK});
 }
 
-static void a_store_whose_etags_are_no_md5_is_read_and_soon_believed(void **state)
+static void etag_check_stops_when_etags_are_not_md5(void **state)
 {
     struct copies copies = {DIGITS_ETAG, {"other"}, 0};
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    assert_ok(open_store(&store, answer_copies, &copies), &store.err);
+    assert_ok(open_mock(&mock_ufs, serve_copies, &copies), &mock_ufs.err);
     for (unsigned i = 0; i < 18; i++) {
-        expect_fetch(&store, i % 2 == 0, (struct fetch){9, i < 16 ? 2 : 1, "other", ALX_OK});
+        expect_fetch(&mock_ufs, i % 2 == 0, (struct fetch){9, i < 16 ? 2 : 1, "other", ALX_OK});
     }
-    close_store(&store);
+    close_mock(&mock_ufs);
 }
 
 /* --- Writing --- */
 
-/* Copies fail in an answer with status 200, after SlowDown. */
-static bool answer_slowly(void *context, struct server_request *request)
+/* Fail copies with SlowDown first, then with errors in the body of a 200 reply. */
+static bool serve_failing_copies(void *context, struct server_request *request)
 {
     atomic_uint *copies = context;
     char text[64];
 
     if (strstr(request->target, "list-type") != NULL) {
-        answer_listing(request, ONE_KEY);
+        reply_listing(request, ONE_KEY);
     } else if (server_header(request, "x-amz-copy-source", text, sizeof(text))) {
         switch (atomic_fetch_add(copies, 1)) {
         case 0:
@@ -675,19 +681,19 @@ static bool answer_slowly(void *context, struct server_request *request)
     return true;
 }
 
-static void an_error_behind_status_200_is_an_error(void **state)
+static void error_body_with_status_200_is_an_error(void **state)
 {
     atomic_uint copies = 0;
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    assert_ok(open_store(&store, answer_slowly, &copies), &store.err);
-    assert_int_equal(ufs_copy(store.ufs, "/a", "/b", &store.err), ALX_PERMISSION_DENIED);
+    assert_ok(open_mock(&mock_ufs, serve_failing_copies, &copies), &mock_ufs.err);
+    assert_int_equal(ufs_copy(mock_ufs.ufs, "/a", "/b", &mock_ufs.err), ALX_PERMISSION_DENIED);
     assert_int_equal(copies, 3);
-    close_store(&store);
+    close_mock(&mock_ufs);
 }
 
-/* --- What killed writers left --- */
+/* --- Uploads orphaned by killed writers --- */
 
 #define UPLOADS                                                                                    \
     "<ListMultipartUploadsResult><EncodingType>url</EncodingType>%s</ListMultipartUploadsResult>"
@@ -695,7 +701,7 @@ static void an_error_behind_status_200_is_an_error(void **state)
     "<Upload><Key>p/" key "</Key><UploadId>" id "</UploadId><Initiated>" time                      \
     "</Initiated></Upload>"
 
-static bool answer_uploads(void *context, struct server_request *request)
+static bool serve_uploads(void *context, struct server_request *request)
 {
     struct buf *deleted = context;
     char text[1024];
@@ -704,7 +710,7 @@ static bool answer_uploads(void *context, struct server_request *request)
         assert_true(buf_printf(deleted, "%s ", request->target));
         server_answer_text(request, "204 No Content", "", "");
     } else if (strstr(request->target, "uploads=") == NULL) {
-        answer_listing(request, ONE_KEY);
+        reply_listing(request, ONE_KEY);
     } else if (strstr(request->target, "key-marker=&") != NULL) {
         (void)snprintf(
             text, sizeof(text), UPLOADS,
@@ -721,42 +727,42 @@ static bool answer_uploads(void *context, struct server_request *request)
     return true;
 }
 
-static void old_uploads_are_given_up(void **state)
+static void old_uploads_are_aborted(void **state)
 {
     struct buf deleted = {0};
-    struct store store;
+    struct mock_ufs mock_ufs;
 
     (void)state;
-    assert_ok(open_store(&store, answer_uploads, &deleted), &store.err);
-    assert_ok(ufs_clean_up(store.ufs, &store.err), &store.err);
+    assert_ok(open_mock(&mock_ufs, serve_uploads, &deleted), &mock_ufs.err);
+    assert_ok(ufs_clean_up(mock_ufs.ufs, &mock_ufs.err), &mock_ufs.err);
     assert_string_equal(buf_text(&deleted),
                         "/bucket/p/a%20b?uploadId=2~x%2Fy /bucket/p/c?uploadId=3 ");
     buf_deinit(&deleted);
-    close_store(&store);
+    close_mock(&mock_ufs);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_refused_mount_says_what_to_repair),
-        cmocka_unit_test(a_server_that_is_not_there_is_named),
-        cmocka_unit_test(the_server_says_the_right_region),
-        cmocka_unit_test(odd_keys_are_names_once_or_left_out),
-        cmocka_unit_test(half_a_listing_is_an_error),
+        cmocka_unit_test(failed_mount_reports_what_to_fix),
+        cmocka_unit_test(error_names_the_unreachable_server),
+        cmocka_unit_test(region_is_learned_from_the_server),
+        cmocka_unit_test(odd_keys_are_listed_once_or_skipped),
+        cmocka_unit_test(incomplete_listing_is_an_error),
         cmocka_unit_test(a_reader_reads_one_version),
-        cmocka_unit_test(an_error_behind_status_200_is_an_error),
-        cmocka_unit_test(old_uploads_are_given_up),
-        cmocka_unit_test(the_404_of_a_proxy_is_a_store_that_is_away),
-        cmocka_unit_test(no_404_ends_a_listing),
-        cmocka_unit_test(a_head_without_a_sender_is_asked_again_by_get),
-        cmocka_unit_test(an_object_that_was_damaged_on_the_way_is_fetched_again),
-        cmocka_unit_test(an_object_that_is_damaged_in_the_store_is_read_only_on_demand),
-        cmocka_unit_test(what_is_no_checksum_of_the_answer_is_passed_over),
-        cmocka_unit_test(a_store_whose_etags_are_no_md5_is_read_and_soon_believed),
+        cmocka_unit_test(error_body_with_status_200_is_an_error),
+        cmocka_unit_test(old_uploads_are_aborted),
+        cmocka_unit_test(proxy_404_means_the_ufs_is_unavailable),
+        cmocka_unit_test(listing_fails_on_404),
+        cmocka_unit_test(head_404_without_request_id_is_confirmed_by_get),
+        cmocka_unit_test(object_corrupted_in_transit_is_fetched_again),
+        cmocka_unit_test(corrupt_object_is_readable_only_with_checksums_off),
+        cmocka_unit_test(inapplicable_checksums_are_ignored),
+        cmocka_unit_test(etag_check_stops_when_etags_are_not_md5),
         cmocka_unit_test(a_page_may_end_with_any_key),
         cmocka_unit_test(a_marker_with_the_suffix_is_listed_as_its_directory),
-        cmocka_unit_test(a_marker_with_the_suffix_is_found_made_moved_and_removed),
-        cmocka_unit_test(what_is_left_out_is_told_once),
+        cmocka_unit_test(suffix_marker_is_found_created_copied_and_deleted),
+        cmocka_unit_test(skipped_keys_are_logged_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,5 @@
-/* The examples of Amazon's S3 reference ("Authenticating Requests: Using the Authorization Header"). */
+/* Signing examples from Amazon's S3 reference ("Authenticating Requests: Using the Authorization
+ * Header"). */
 #include "ufs_fixture.h"
 
 #include "common/ufs/s3/sign.h"
@@ -7,7 +8,7 @@
 
 struct example {
     const char *method, *path, *query, *payload;
-    const char *headers[4][2]; /* beside the usual ones */
+    const char *headers[4][2]; /* in addition to the usual ones */
     const char *signed_headers, *signature;
 };
 
@@ -44,14 +45,14 @@ static const struct example examples[] = {
 
 static void signs_as_amazon_does(void **state)
 {
-    struct s3_day_key day_key = {0}; /* the second one uses what the first one made */
+    struct s3_day_key day_key = {0}; /* derived once, reused by later examples */
 
     (void)state;
     for (size_t i = 0; i < sizeof(examples) / sizeof(examples[0]); i++) {
         const struct example *example = &examples[i];
         struct http_headers headers = {0};
         struct buf value = {0};
-        char right[512];
+        char expected[512];
 
         assert_true(http_headers_add(&headers, "x-amz-date", "20130524T000000Z"));
         assert_true(http_headers_add(&headers, "x-amz-content-sha256", "%s", example->payload));
@@ -71,18 +72,18 @@ static void signs_as_amazon_does(void **state)
                                          .secret = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY",
                                          .day_key = &day_key},
                     &value));
-        (void)snprintf(right, sizeof(right),
+        (void)snprintf(expected, sizeof(expected),
                        "AWS4-HMAC-SHA256 "
                        "Credential=AKIAIOSFODNN7EXAMPLE/20130524/us-east-1/s3/aws4_request,"
                        "SignedHeaders=%s,Signature=%s",
                        example->signed_headers, example->signature);
-        assert_string_equal(buf_text(&value), right);
+        assert_string_equal(buf_text(&value), expected);
         buf_deinit(&value);
         http_headers_deinit(&headers);
     }
 }
 
-static void a_key_is_for_one_day_and_region(void **state)
+static void signing_key_is_per_day_and_region(void **state)
 {
     static const char *const cases[][2] = {{"20130524T000000Z", "us-east-1"},
                                            {"20130525T000000Z", "us-east-1"},
@@ -117,7 +118,7 @@ static void a_key_is_for_one_day_and_region(void **state)
     }
 }
 
-static void hashes_are_written_as_s3_wants_them(void **state)
+static void hashes_use_the_s3_encodings(void **state)
 {
     char sha256[S3_SHA256_HEX_BYTES], md5[S3_MD5_BASE64_BYTES];
 
@@ -132,8 +133,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(signs_as_amazon_does),
-        cmocka_unit_test(a_key_is_for_one_day_and_region),
-        cmocka_unit_test(hashes_are_written_as_s3_wants_them),
+        cmocka_unit_test(signing_key_is_per_day_and_region),
+        cmocka_unit_test(hashes_use_the_s3_encodings),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* A tree listed at once is the same as directory by directory, whatever lies in the bucket. The server here lists
- * as S3 does, with pages of a few keys. */
+/* A recursive listing must match per-directory listings, whatever the bucket holds. The fake server
+ * lists like S3, with a few keys per page. */
 #include "ufs_fixture.h"
 
 #include "common/base/map.h"
@@ -11,7 +11,7 @@
 #define LONG D20 D20 D20 D20 D20 D20 D20 D20 D20 D20
 #define D200 LONG "/"
 
-/* In the order of their bytes. An empty one has a '0' before it. */
+/* Sorted bytewise. The first character is the object's size, not part of the key. */
 static const char *const keys[] = {"1before",
                                    "0t/",
                                    "0t/.alluxio_tmp.x",
@@ -54,14 +54,14 @@ static const char *const keys[] = {"1before",
 #define KEY_COUNT (sizeof(keys) / sizeof(keys[0]))
 
 struct bucket {
-    unsigned page;          /* keys and prefixes of an answer */
-    bool repeats;           /* sends the first page again and again, with new tokens */
-    atomic_uint flat, deep; /* requests */
+    unsigned page;          /* keys and prefixes per reply */
+    bool repeats;           /* keeps sending the first page, with new tokens */
+    atomic_uint flat, deep; /* requests with and without a delimiter */
 };
 
-/* Of the request's query; "": it has none. */
-static void parameter(const struct server_request *request, const char *name, char *out,
-                      size_t out_bytes)
+/* Copy the query parameter @name to @out, or "" if it is absent. */
+static void get_parameter(const struct server_request *request, const char *name, char *out,
+                          size_t out_bytes)
 {
     const char *at = strchr(request->target, '?');
     size_t bytes = strlen(name);
@@ -79,7 +79,7 @@ static void parameter(const struct server_request *request, const char *name, ch
     }
 }
 
-static bool answer_list(void *context, struct server_request *request)
+static bool serve_list(void *context, struct server_request *request)
 {
     struct bucket *bucket = context;
     char prefix[1400], delimiter[8], after[1400], token[1400], last[1400] = "";
@@ -87,13 +87,13 @@ static bool answer_list(void *context, struct server_request *request)
     unsigned count = 0;
     bool more = false;
 
-    parameter(request, "prefix", prefix, sizeof(prefix));
-    parameter(request, "delimiter", delimiter, sizeof(delimiter));
-    parameter(request, "start-after", after, sizeof(after));
+    get_parameter(request, "prefix", prefix, sizeof(prefix));
+    get_parameter(request, "delimiter", delimiter, sizeof(delimiter));
+    get_parameter(request, "start-after", after, sizeof(after));
     if (strstr(request->target, "list-type=2") == NULL) {
-        parameter(request, "marker", after, sizeof(after));
+        get_parameter(request, "marker", after, sizeof(after));
     }
-    parameter(request, "continuation-token", token, sizeof(token));
+    get_parameter(request, "continuation-token", token, sizeof(token));
     atomic_fetch_add(delimiter[0] == '/' ? &bucket->flat : &bucket->deep, 1);
     if (token[0] != '\0' && !bucket->repeats) {
         (void)snprintf(after, sizeof(after), "%s", token);
@@ -137,17 +137,17 @@ static bool answer_list(void *context, struct server_request *request)
     return true;
 }
 
-/* --- Both ways to list --- */
+/* --- Recursive and per-directory listing --- */
 
 struct tree {
     struct ufs *ufs;
     struct buf text; /* "/a/b/ name/ file:1 ...\n" for each directory */
     char path[1100];
-    struct buf names[16]; /* of the directories entered and not left */
+    struct buf names[16]; /* one per directory entered but not yet left */
     unsigned depth, left, stop_at;
 };
 
-static bool note(struct buf *out, const char *name, const struct ufs_status *status)
+static bool append_entry(struct buf *out, const char *name, const struct ufs_status *status)
 {
     return buf_printf(out, "%s%s%llu ", name, status->type == UFS_DIRECTORY ? "/" : ":",
                       (unsigned long long)status->length_bytes);
@@ -157,7 +157,7 @@ static bool visit(void *context, const char *name, const struct ufs_status *stat
 {
     struct tree *tree = context;
 
-    assert_true(note(&tree->names[tree->depth], name, status));
+    assert_true(append_entry(&tree->names[tree->depth], name, status));
     return tree->stop_at == 0 || --tree->stop_at > 0;
 }
 
@@ -184,7 +184,7 @@ static void leave(void *context)
     tree->left++;
 }
 
-/* The same text, from one ufs_list() for each directory: what lies in a directory comes before it. */
+/* Build the same text with one ufs_list() per directory, in post-order. */
 static bool list_one(void *context, const char *name, const struct ufs_status *status);
 
 static void list_below(struct tree *tree, const char *name)
@@ -207,13 +207,13 @@ static bool list_one(void *context, const char *name, const struct ufs_status *s
     return true;
 }
 
-static int by_line(const void *a, const void *b)
+static int compare_lines(const void *a, const void *b)
 {
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* Directories in an order of their own. */
-static char *sorted(struct buf *text)
+/* Return the lines of @text sorted, so that the order of directories does not matter. */
+static char *sort_lines(struct buf *text)
 {
     char *copy = strdup(buf_text(text)), *lines[64], *out = calloc(1, text->length_bytes + 2);
     size_t count = 0;
@@ -222,7 +222,7 @@ static char *sorted(struct buf *text)
         assert_true(count < 64);
         lines[count++] = line;
     }
-    qsort(lines, count, sizeof(lines[0]), by_line);
+    qsort(lines, count, sizeof(lines[0]), compare_lines);
     for (size_t i = 0; i < count; i++) {
         (void)strcat(strcat(out, lines[i]), "\n");
     }
@@ -243,7 +243,7 @@ static struct ufs *open_bucket(const struct server *server, const char *version_
     return ufs;
 }
 
-static void deinit(struct tree *tree)
+static void tree_deinit(struct tree *tree)
 {
     buf_deinit(&tree->text);
     for (size_t i = 0; i < 16; i++) {
@@ -251,7 +251,7 @@ static void deinit(struct tree *tree)
     }
 }
 
-static void a_tree_is_what_its_directories_are(void **state)
+static void tree_listing_matches_directory_listings(void **state)
 {
     static const char *const all[] = {"t"}, *const some[] = {"z", "a", "a-b", "gone", "plus+%"};
     static const char *const before_long[] = {"a", "b", "gone"};
@@ -263,7 +263,7 @@ static void a_tree_is_what_its_directories_are(void **state)
     (void)state;
     for (unsigned i = 0; i < 2 * 3 * 12; i++) {
         struct bucket bucket = {.page = i / 6 + 1};
-        struct server *server = server_start(answer_list, &bucket);
+        struct server *server = server_start(serve_list, &bucket);
         struct ufs *ufs = open_bucket(server, i % 2 == 0 ? "false" : "true");
         struct tree whole = {.ufs = ufs}, single = {.ufs = ufs};
         const struct ufs_trees trees = {.path = cases[i / 2 % 3].path,
@@ -285,23 +285,23 @@ static void a_tree_is_what_its_directories_are(void **state)
                 list_below(&single, trees.names[j]);
             }
         }
-        char *expected = sorted(&single.text), *got = sorted(&whole.text);
+        char *expected = sort_lines(&single.text), *got = sort_lines(&whole.text);
         assert_string_equal(got, expected);
         assert_int_equal(whole.depth, 0);
         free(expected);
         free(got);
-        deinit(&whole);
-        deinit(&single);
+        tree_deinit(&whole);
+        tree_deinit(&single);
         ufs_close(ufs);
         server_stop(server);
     }
 }
 
-static void what_did_not_come_whole_is_not_left(void **state)
+static void leave_is_not_called_for_incomplete_directories(void **state)
 {
     static const char *const names[] = {"t"};
     struct bucket bucket = {.page = 3};
-    struct server *server = server_start(answer_list, &bucket);
+    struct server *server = server_start(serve_list, &bucket);
     struct ufs *ufs = open_bucket(server, "false");
     struct tree tree = {.ufs = ufs, .stop_at = 7};
     struct ufs_trees trees = {.path = "/",
@@ -316,23 +316,23 @@ static void what_did_not_come_whole_is_not_left(void **state)
     (void)state;
     assert_ok(ufs_list_trees(ufs, &trees, &err), &err);
     assert_null(strstr(buf_text(&tree.text), "/t:"));
-    deinit(&tree);
+    tree_deinit(&tree);
 
     tree = (struct tree){.ufs = ufs};
     bucket.repeats = true;
     assert_int_equal(ufs_list_trees(ufs, &trees, &err), ALX_UNAVAILABLE);
     assert_non_null(strstr(err.message, "out of their order"));
     assert_int_equal(tree.left, 0);
-    deinit(&tree);
+    tree_deinit(&tree);
     ufs_close(ufs);
     server_stop(server);
 }
 
-static void a_tree_takes_a_request_for_each_page(void **state)
+static void tree_listing_takes_one_request_per_page(void **state)
 {
     static const char *const names[] = {"t"};
     struct bucket bucket = {.page = 1000};
-    struct server *server = server_start(answer_list, &bucket);
+    struct server *server = server_start(serve_list, &bucket);
     struct ufs *ufs = open_bucket(server, "false");
     struct tree tree = {.ufs = ufs};
     const struct ufs_trees trees = {.path = "/",
@@ -345,44 +345,44 @@ static void a_tree_takes_a_request_for_each_page(void **state)
     struct alx_error err;
 
     (void)state;
-    bucket.deep = bucket.flat = 0; /* it was asked when it was opened */
+    bucket.deep = bucket.flat = 0; /* ignore the requests of ufs_open() */
     assert_ok(ufs_list_trees(ufs, &trees, &err), &err);
     assert_int_equal(bucket.deep, 1);
     assert_int_equal(bucket.flat, 0);
     assert_true(tree.left > 5);
-    deinit(&tree);
+    tree_deinit(&tree);
     ufs_close(ufs);
     server_stop(server);
 }
 
-/* --- Servers that have their own ways --- */
+/* --- Nonconforming servers --- */
 
-struct answers {
+struct replies {
     const char *headers;
-    const char *pages[2]; /* the second to who comes with a token */
+    const char *pages[2]; /* the second is for requests with a token */
 };
 
-static bool answer_page(void *context, struct server_request *request)
+static bool serve_page(void *context, struct server_request *request)
 {
-    const struct answers *answers = context;
+    const struct replies *replies = context;
     bool second = strstr(request->target, "continuation-token") != NULL;
 
-    server_answer_text(request, "200 OK", answers->headers, answers->pages[second]);
+    server_answer_text(request, "200 OK", replies->headers, replies->pages[second]);
     return true;
 }
 
 #define KEY(text) "<Contents><Key>" text "</Key><Size>1</Size></Contents>"
 #define MORE "<IsTruncated>true</IsTruncated><NextContinuationToken>2</NextContinuationToken>"
 
-static void a_tree_of_a_server_with_another_order_is_not_taken(void **state)
+static void misordered_keys_disable_tree_listing(void **state)
 {
     static const char *const names[] = {"t"};
-    /* Each page is in order once it has been sorted, and then a.b seems to be whole. */
-    struct answers answers = {
+    /* Each page is in order once sorted, which makes a.b look complete too early. */
+    struct replies replies = {
         "",
         {"<ListBucketResult>" KEY("t/a/1") KEY("t/a.b/1") MORE "</ListBucketResult>",
          "<ListBucketResult>" KEY("t/a.b/2") KEY("t/c/1") "</ListBucketResult>"}};
-    struct server *server = server_start(answer_page, &answers);
+    struct server *server = server_start(serve_page, &replies);
     struct ufs *ufs = open_bucket(server, "false");
     struct tree tree = {.ufs = ufs};
     const struct ufs_trees trees = {.path = "/",
@@ -399,22 +399,22 @@ static void a_tree_of_a_server_with_another_order_is_not_taken(void **state)
     assert_int_equal(ufs_list_trees(ufs, &trees, &err), ALX_UNAVAILABLE);
     assert_non_null(strstr(err.message, "out of their order"));
     assert_int_equal(tree.left, 0);
-    assert_false(ufs_lists_trees(ufs)); /* nobody asks it again */
-    deinit(&tree);
+    assert_false(ufs_lists_trees(ufs)); /* recursive listing is now disabled */
+    tree_deinit(&tree);
     ufs_close(ufs);
 
-    answers.headers = "Server: SeaweedFS 30GB 3.96\r\n";
+    replies.headers = "Server: SeaweedFS 30GB 3.96\r\n";
     ufs = open_bucket(server, "false");
     assert_false(ufs_lists_trees(ufs));
     ufs_close(ufs);
     server_stop(server);
 }
 
-static void keys_that_were_not_asked_for_are_no_names(void **state)
+static void keys_outside_the_prefix_are_ignored(void **state)
 {
-    struct answers answers = {
+    struct replies replies = {
         "", {"<ListBucketResult>" KEY("t") KEY("t/a/x") KEY("t/b/y") "</ListBucketResult>"}};
-    struct server *server = server_start(answer_page, &answers);
+    struct server *server = server_start(serve_page, &replies);
     struct ufs *ufs = open_bucket(server, "false");
     struct tree tree = {.ufs = ufs};
     struct alx_error err;
@@ -422,7 +422,7 @@ static void keys_that_were_not_asked_for_are_no_names(void **state)
     (void)state;
     assert_ok(ufs_list(ufs, "/t/a", visit, &tree, &err), &err);
     assert_string_equal(buf_text(&tree.names[0]), "x:1 ");
-    deinit(&tree);
+    tree_deinit(&tree);
     ufs_close(ufs);
     server_stop(server);
 }
@@ -430,11 +430,11 @@ static void keys_that_were_not_asked_for_are_no_names(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_tree_is_what_its_directories_are),
-        cmocka_unit_test(what_did_not_come_whole_is_not_left),
-        cmocka_unit_test(a_tree_takes_a_request_for_each_page),
-        cmocka_unit_test(a_tree_of_a_server_with_another_order_is_not_taken),
-        cmocka_unit_test(keys_that_were_not_asked_for_are_no_names),
+        cmocka_unit_test(tree_listing_matches_directory_listings),
+        cmocka_unit_test(leave_is_not_called_for_incomplete_directories),
+        cmocka_unit_test(tree_listing_takes_one_request_per_page),
+        cmocka_unit_test(misordered_keys_disable_tree_listing),
+        cmocka_unit_test(keys_outside_the_prefix_are_ignored),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
