@@ -41,7 +41,7 @@ static inline void fixture_stop(struct fixture *fixture)
     fake_cluster_stop(fixture->cluster);
 }
 
-/* The worker hears of it a moment later. */
+/* Wait until the worker has seen every cache handle closed, which happens asynchronously. */
 static inline void assert_all_given_back(const struct fixture *fixture)
 {
     const struct timespec pause = {.tv_nsec = 10000000};
@@ -59,7 +59,7 @@ static inline void assert_all_given_back(const struct fixture *fixture)
         }                                                                                          \
     } while (0)
 
-/* The file's bytes [offset, offset + length) are those of the pattern. */
+/* Assert that @data matches the test pattern for [offset, offset + length). */
 static inline void assert_pattern(const uint8_t *data, size_t length, uint64_t offset,
                                   unsigned seed)
 {

@@ -1,4 +1,4 @@
-/* Reading and writing files, by lease and by stream, against a fake cluster. */
+/* Reading and writing files, by cache handle and by stream, against a fake cluster. */
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -32,7 +32,7 @@ static void close_reader(struct alx_file *file)
     assert_ok(alx_file_close(file, &err), err);
 }
 
-/* Reads [offset, offset + length) and compares it with the pattern. */
+/* Read [offset, offset + length) and compare it with the pattern. */
 static void check_read(struct alx_file *file, uint64_t offset, size_t length, unsigned seed)
 {
     uint8_t *data = malloc(length + 1);
@@ -54,7 +54,7 @@ static int range_fd(struct alx_file *file, uint64_t offset, size_t length)
     return fd;
 }
 
-/* The same past the library, from a file of which other parts are missing. */
+/* Like check_read(), but read the descriptor of a partially cached file directly. */
 static void check_range(struct alx_file *file, uint64_t offset, size_t length, unsigned seed)
 {
     uint8_t *data = malloc(length);
@@ -80,13 +80,13 @@ static void check_all_ways(const struct fake_options *options)
     file = open_file(&fixture, "/f");
     assert_int_equal(alx_file_length(file), size);
     check_read(file, 0, 10, 3);
-    for (uint64_t at = 10; at < size;) { /* in order, over the blocks' borders */
+    for (uint64_t at = 10; at < size;) { /* sequential, across block boundaries */
         size_t length = size - at < 300000 ? (size_t)(size - at) : 300000;
 
         check_read(file, at, length, 3);
         at += length;
     }
-    for (unsigned i = 0; i < 50; i++) { /* anywhere */
+    for (unsigned i = 0; i < 50; i++) { /* random */
         check_read(file, fake_byte(9, i) * 19000ull, 4096, 3);
     }
     check_read(file, MIB - 5, 2 * MIB, 3);
@@ -106,7 +106,7 @@ static void reading_gives_the_bytes_of_the_file(void **state)
     check_all_ways(&remote);
 }
 
-/* Soon. */
+/* Wait until @file is stale. */
 static void expect_stale(struct alx_file *file)
 {
     for (unsigned i = 0; i < 60000 && alx_file_fresh(file); i++) {
@@ -127,12 +127,12 @@ static void a_complete_file_is_read_without_the_worker(void **state)
     file = open_file(&fixture, "/f");
     assert_int_equal(alx_file_fd(file), -1);
     check_read(file, 0, 3 * MIB, 3);
-    assert_true(alx_file_fd(file) >= 0); /* complete by reading */
+    assert_true(alx_file_fd(file) >= 0); /* the read has cached the whole file */
     close_reader(file);
     file = open_file(&fixture, "/f");
     assert_true(alx_file_fd(file) >= 0);
     assert_int_equal(fake_cluster_counts(fixture.cluster).reads, 0);
-    /* The worker dies, and the file is evicted: what is open stays. */
+    /* The open file stays readable after eviction and a worker restart. */
     fake_cluster_evict(fixture.cluster, "/f");
     fake_cluster_restart_worker(fixture.cluster, NULL);
     check_read(file, 100, MIB, 3);
@@ -141,8 +141,8 @@ static void a_complete_file_is_read_without_the_worker(void **state)
     fixture_stop(&fixture);
 }
 
-/* It would evict what nobody seems to read. */
-static void the_worker_hears_what_is_read_again(void **state)
+/* Otherwise the worker would evict files that seem unused. */
+static void rereads_are_reported_to_the_worker(void **state)
 {
     struct fixture fixture = fixture_start(&local);
     uint64_t many[2500]; /* more than one message */
@@ -164,7 +164,7 @@ static void the_worker_hears_what_is_read_again(void **state)
     fixture_stop(&fixture);
 }
 
-static void an_old_worker_is_told_once_what_is_read_again(void **state)
+static void rereads_are_reported_to_an_old_worker_only_once(void **state)
 {
     struct fixture fixture = fixture_start(&local);
     const uint64_t id = 1;
@@ -177,7 +177,7 @@ static void an_old_worker_is_told_once_what_is_read_again(void **state)
     alx_fs_read_again(fixture.fs, &id, 1);
     alx_fs_read_again(fixture.fs, &id, 1);
     assert_int_equal(fake_cluster_counts(fixture.cluster).unknown_requests, 1);
-    assert_true(alx_file_fresh(file)); /* the connection goes on */
+    assert_true(alx_file_fresh(file)); /* the connection stays open */
     close_reader(file);
     fixture_stop(&fixture);
 }
@@ -190,18 +190,18 @@ static void a_partial_file_survives_its_worker(void **state)
     (void)state;
     fake_cluster_add_file(fixture.cluster, "/f", 30 * MIB, 3);
     file = open_file(&fixture, "/f");
-    assert_int_equal(range_fd(file, 0, 1000), -1); /* which version it is, a read tells */
+    assert_int_equal(range_fd(file, 0, 1000), -1); /* the version is unknown until a read */
     check_read(file, 0, 1000, 3);
     check_range(file, 10 * MIB - 5, 1000, 3);
     assert_int_equal(range_fd(file, 30 * MIB - 999, 1000), -1); /* past its end */
     assert_int_equal(alx_file_fd(file), -1);                    /* the rest is missing */
     fake_cluster_restart_worker(fixture.cluster, NULL);
-    check_read(file, 20 * MIB, 1000, 3); /* a new lease, or by stream */
+    check_read(file, 20 * MIB, 1000, 3); /* by a new cache handle, or by stream */
     close_reader(file);
     fixture_stop(&fixture);
 }
 
-static void no_room_to_cache_is_read_by_stream(void **state)
+static void a_full_cache_falls_back_to_streaming(void **state)
 {
     struct fixture fixture = fixture_start(&local);
     struct alx_file *file;
@@ -219,8 +219,8 @@ static void no_room_to_cache_is_read_by_stream(void **state)
     fixture_stop(&fixture);
 }
 
-/* By the cache here, or else by a copy. */
-static void what_is_held_is_read_on_whatever_becomes_of_it(void **state)
+/* The file is held in the local cache if possible, otherwise as a copy. */
+static void a_held_file_survives_change_and_eviction(void **state)
 {
     const struct fake_options *const ways[] = {&local, &local, &remote};
 
@@ -238,7 +238,7 @@ static void what_is_held_is_read_on_whatever_becomes_of_it(void **state)
         assert_int_equal(alx_file_fd(file) >= 0, i == 0);
         reads = fake_cluster_counts(fixture.cluster).reads;
         assert_int_equal(reads > 0, i > 0);
-        assert_ok(alx_file_hold(file, &err), err); /* it is already */
+        assert_ok(alx_file_hold(file, &err), err); /* already held */
         fake_cluster_change_ufs(fixture.cluster, "/f", MIB, 4);
         fake_cluster_evict(fixture.cluster, "/f");
         check_read(file, 0, 9 * MIB + 5, 3);
@@ -267,7 +267,7 @@ static void a_file_that_is_too_long_for_this_host_is_not_held(void **state)
     fixture_stop(&fixture);
 }
 
-static void a_worker_that_fails_halfway_is_asked_again(void **state)
+static void a_read_that_fails_halfway_is_retried(void **state)
 {
     static const char *const extra[] = {"alluxio.user.block.read.retry.sleep.base=1ms", NULL};
     struct fake_options options = remote;
@@ -285,9 +285,9 @@ static void a_worker_that_fails_halfway_is_asked_again(void **state)
     fixture_stop(&fixture);
 }
 
-/* Chunks as small as a worker may send them, and larger than any read; reads that end within
- * messages, of a size for the reader's loop (from 256 KiB on) and below. */
-static void chunks_of_every_size_are_put_together(void **state)
+/* Chunk sizes range from the smallest that a worker may send to larger than any read. Reads end
+ * inside messages, and are both above and below 256 KiB, from where the loop fills the buffer. */
+static void chunks_of_every_size_are_reassembled(void **state)
 {
     static const unsigned chunks[] = {1000, 65536, 1048575, MIB, 4 * MIB};
     static const size_t reads[] = {4096, 65537, 300000, MIB + 1};
@@ -299,11 +299,11 @@ static void chunks_of_every_size_are_put_together(void **state)
     fake_cluster_add_file(fixture.cluster, "/f", size, 3);
     for (unsigned c = 0; c < sizeof(chunks) / sizeof(chunks[0]); c++) {
         struct alx_file *file = open_file(&fixture, "/f");
-        unsigned turn = 0;
+        unsigned step = 0;
 
         atomic_store(&fixture.trouble->chunk_bytes, chunks[c]);
-        for (uint64_t at = 0; at < size; turn++) { /* all sizes in turns, on the same stream */
-            size_t want = reads[turn % (sizeof(reads) / sizeof(reads[0]))];
+        for (uint64_t at = 0; at < size; step++) { /* cycle through the sizes on one stream */
+            size_t want = reads[step % (sizeof(reads) / sizeof(reads[0]))];
             size_t length = size - at < want ? (size_t)(size - at) : want;
 
             check_read(file, at, length, 3);
@@ -315,9 +315,9 @@ static void chunks_of_every_size_are_put_together(void **state)
     fixture_stop(&fixture);
 }
 
-/* What a worker does wrong is told with its name and with the file's, and the next read works. */
-static void check_told(_Atomic unsigned *trouble, struct fixture *fixture, size_t length,
-                       const char *what)
+/* Check that a protocol error names the worker and the file, and that the next read works. */
+static void check_protocol_error(_Atomic unsigned *trouble, struct fixture *fixture, size_t length,
+                                 const char *what)
 {
     struct alx_file *file;
     uint8_t *data = malloc(length);
@@ -328,7 +328,7 @@ static void check_told(_Atomic unsigned *trouble, struct fixture *fixture, size_
     file = open_file(fixture, "/f");
     assert_int_equal(alx_file_pread(file, data, length, 0, &got, &err), ALX_INTERNAL);
     if (strstr(err.message, what) == NULL || strstr(err.message, "/f: worker ") == NULL) {
-        fail_msg("%s: not told so: %s", what, err.message);
+        fail_msg("%s: unexpected message: %s", what, err.message);
     }
     atomic_store(trouble, 0);
     check_read(file, 0, length, 3);
@@ -336,7 +336,7 @@ static void check_told(_Atomic unsigned *trouble, struct fixture *fixture, size_
     free(data);
 }
 
-static void what_a_worker_sends_wrongly_is_told(void **state)
+static void protocol_errors_are_reported(void **state)
 {
     static const char *const extra[] = {"alluxio.user.block.read.retry.sleep.base=1ms",
                                         "alluxio.user.block.read.retry.sleep.max=1ms", NULL};
@@ -347,12 +347,13 @@ static void what_a_worker_sends_wrongly_is_told(void **state)
     options.extra = extra;
     fixture = fixture_start(&options);
     fake_cluster_add_file(fixture.cluster, "/f", MIB, 3);
-    check_told(&fixture.trouble->reads_malformed, &fixture, MIB, "malformed");
-    check_told(&fixture.trouble->reads_too_long, &fixture, MIB, "sent more than was asked for");
+    check_protocol_error(&fixture.trouble->reads_malformed, &fixture, MIB, "malformed");
+    check_protocol_error(&fixture.trouble->reads_too_long, &fixture, MIB,
+                         "sent more than was asked for");
     fixture_stop(&fixture);
 }
 
-static void a_worker_that_waited_in_vain_is_asked_again(void **state)
+static void an_open_that_times_out_on_the_worker_is_retried(void **state)
 {
     struct fixture fixture = fixture_start(&local);
     struct alx_file *file;
@@ -382,7 +383,7 @@ static void a_changed_ufs_file_is_seen_at_open(void **state)
     fixture_stop(&fixture);
 }
 
-static void a_shorter_ufs_file_is_an_error_that_says_so(void **state)
+static void a_truncated_ufs_file_gives_a_clear_error(void **state)
 {
     struct fixture fixture = fixture_start(&remote);
     uint8_t *data = malloc(3 * MIB);
@@ -397,7 +398,7 @@ static void a_shorter_ufs_file_is_an_error_that_says_so(void **state)
     assert_int_equal(alx_file_pread(file, data, 3 * MIB, 0, &got, &err), ALX_OUT_OF_RANGE);
     assert_non_null(strstr(err.message, "expected to be"));
     close_reader(file);
-    file = open_file(&fixture, "/f"); /* the failed read made the master look */
+    file = open_file(&fixture, "/f"); /* the failed read triggered a metadata sync */
     assert_int_equal(alx_file_length(file), MIB + 100);
     close_reader(file);
     free(data);
@@ -422,7 +423,7 @@ static void directories_and_unfinished_files_cannot_be_read(void **state)
     fixture_stop(&fixture);
 }
 
-/* --- Interrupted leases --- */
+/* --- Interrupted cache handle requests --- */
 
 static _Atomic bool interrupted;
 
@@ -460,7 +461,7 @@ static void an_interrupted_fetch_leaves_the_connection_usable(void **state)
     assert_int_equal(alx_file_pread(file, data, sizeof(data), 0, &got, &err), ALX_CANCELLED);
     (void)pthread_join(thread, NULL);
     atomic_store(&interrupted, false);
-    /* Others do not wait behind the reply that is still to come. */
+    /* Other requests do not wait behind the outstanding reply. */
     struct alx_file *other = open_file(&fixture, "/g");
 
     atomic_store(&fixture.trouble->handles_stall, false);
@@ -472,7 +473,7 @@ static void an_interrupted_fetch_leaves_the_connection_usable(void **state)
     fixture_stop(&fixture);
 }
 
-static void a_local_worker_that_stands_still_is_left_alone(void **state)
+static void a_hung_local_worker_is_bypassed(void **state)
 {
     struct fixture fixture = fixture_start(&local);
     struct alx_create_options options = {.write_type = ALX_WRITE_MUST_CACHE};
@@ -494,7 +495,7 @@ static void a_local_worker_that_stands_still_is_left_alone(void **state)
     began_ms = clock_mono_ms(clock_real());
     after = open_file(&fixture, "/g");
     assert_in_range(clock_mono_ms(clock_real()) - began_ms, 5000, 25000);
-    /* That was the price, and it is paid once. */
+    /* Only the first request waits for the timeout. */
     began_ms = clock_mono_ms(clock_real());
     check_read(after, 0, 3 * MIB, 4);
     check_read(before, 2 * MIB, 100, 3);
@@ -506,8 +507,9 @@ static void a_local_worker_that_stands_still_is_left_alone(void **state)
     assert_ok(alx_file_create(fixture.fs, "/h", &options, &writer, &err), err);
     assert_ok(alx_file_write(writer, "content", 7, &err), err);
     assert_ok(alx_file_close(writer, &err), err);
-    assert_in_range(clock_mono_ms(clock_real()) - began_ms, 0, 6500); /* once more: 7,000 */
-    /* It wakes up, gets its leases back, though nobody reads or writes, and is used again. */
+    /* a second timeout takes 7,000 ms */
+    assert_in_range(clock_mono_ms(clock_real()) - began_ms, 0, 6500);
+    /* The worker resumes. The idle client closes its cache handles, then uses the worker again. */
     atomic_store(&fixture.trouble->handles_silent, false);
     assert_all_given_back(&fixture);
     opens = fake_cluster_counts(fixture.cluster).cache_handle_opens;
@@ -521,8 +523,8 @@ static void a_local_worker_that_stands_still_is_left_alone(void **state)
     fixture_stop(&fixture);
 }
 
-/* Who was told that it is would lose it, should worker and client be killed then. */
-static void what_a_worker_did_not_hear_is_not_safe(void **state)
+/* If this succeeded, killing both worker and client would lose a file reported as recoverable. */
+static void make_recoverable_fails_without_acknowledgement(void **state)
 {
     const struct alx_create_options options = {.write_type = ALX_WRITE_MUST_CACHE};
     struct fixture fixture = fixture_start(&local);
@@ -552,8 +554,8 @@ static void what_a_worker_did_not_hear_is_not_safe(void **state)
     fixture_stop(&fixture);
 }
 
-/* The mount would try again with alx_file_pread(), for as long. */
-static void a_range_that_does_not_come_in_time_is_an_error(void **state)
+/* Otherwise the mount would fall back to alx_file_pread() and wait as long again. */
+static void a_range_request_that_times_out_is_an_error(void **state)
 {
     static const char *const extra[] = {"alluxio.user.block.read.retry.max.duration=500ms", NULL};
     struct fake_options options = local;
@@ -575,8 +577,8 @@ static void a_range_that_does_not_come_in_time_is_an_error(void **state)
     fixture_stop(&fixture);
 }
 
-/* A stream that says no more lets its reader go when the time is over ... */
-static void a_silent_stream_ends_with_the_readers_time(void **state)
+/* A read from a stalled stream ends at its deadline. */
+static void a_stalled_stream_ends_at_the_deadline(void **state)
 {
     static const char *const extra[] = {"alluxio.user.block.read.retry.max.duration=200ms", NULL};
     struct fake_options options = remote;
@@ -589,25 +591,25 @@ static void a_silent_stream_ends_with_the_readers_time(void **state)
     (void)state;
     options.extra = extra;
     fixture = fixture_start(&options);
-    fake_cluster_add_file(fixture.cluster, "/f", 2 * MIB, 3); /* not sent until it is read */
+    fake_cluster_add_file(fixture.cluster, "/f", 2 * MIB, 3); /* too large to be prefetched */
     file = open_file(&fixture, "/f");
     atomic_store(&fixture.trouble->reads_stall, 1000);
     assert_int_equal(alx_file_pread(file, data, MIB, 0, &got, &err), ALX_DEADLINE_EXCEEDED);
-    free(data); /* the sanitizers would find a late byte here */
+    free(data); /* the sanitizers would catch a late write */
     close_reader(file);
     fixture_stop(&fixture);
 }
 
-/* ... and when it is interrupted, in a read large enough to be filled by the loop and in one that
- * takes what the loop has received. */
-static void a_silent_stream_ends_with_an_interrupt(void **state)
+/* An interrupt ends a read from a stalled stream, both a large read that the loop fills and a small
+ * one that copies received data. */
+static void a_stalled_stream_can_be_interrupted(void **state)
 {
     struct fixture fixture = fixture_start(&remote);
     struct alx_file *file;
     struct alx_error err;
 
     (void)state;
-    fake_cluster_add_file(fixture.cluster, "/f", 2 * MIB, 3); /* not sent until it is read */
+    fake_cluster_add_file(fixture.cluster, "/f", 2 * MIB, 3); /* too large to be prefetched */
     file = open_file(&fixture, "/f");
     alx_fs_set_interrupt(fixture.fs, is_interrupted);
     for (unsigned i = 0; i < 2; i++) {
@@ -639,9 +641,9 @@ static void cache_all(struct fixture *fixture, const char *path)
     assert_ok(alx_fs_load(fixture->fs, path, &err), err);
 }
 
-/* It gives the others seven seconds before it is given up: as long as nobody else has the bytes. */
-static void read_beside_a_silent_worker(bool cached, _Atomic unsigned *trouble,
-                                        struct fixture *fixture)
+/* Check that reads are hedged. An unresponsive worker gets seven seconds only if no other worker
+ * has the data. */
+static void check_hedged_reads(bool cached, _Atomic unsigned *trouble, struct fixture *fixture)
 {
     struct alx_file *file;
 
@@ -654,16 +656,15 @@ static void read_beside_a_silent_worker(bool cached, _Atomic unsigned *trouble,
         atomic_store(trouble, 1);
         file = open_file(fixture, "/f");
         check_read(file, i * 1000, MIB, 3);
-        check_read(file, i * 1000 + MIB, 2 * MIB,
-                   3); /* on the same stream, which may end halfway */
-        /* One was asked in vain, another one has answered. */
+        check_read(file, i * 1000 + MIB, 2 * MIB, 3); /* same stream, which may end halfway */
+        /* One worker did not reply, and the other one did. */
         assert_int_equal(atomic_load(trouble), 0);
         assert_true(fake_cluster_counts(fixture->cluster).reads >= reads + 2);
         close_reader(file);
     }
 }
 
-static void a_worker_that_says_nothing_is_outrun_by_another_one(void **state)
+static void a_read_from_an_unresponsive_worker_is_hedged(void **state)
 {
     static const char *const extra[] = {"alluxio.user.network.streaming.keepalive.time=1h",
                                         "alluxio.user.block.read.retry.max.duration=1h", NULL};
@@ -673,10 +674,10 @@ static void a_worker_that_says_nothing_is_outrun_by_another_one(void **state)
 
     (void)state;
     fake_cluster_add_file(fixture.cluster, "/f", 4 * MIB, 3);
-    read_beside_a_silent_worker(false, &fixture.trouble->reads_silent, &fixture);
-    read_beside_a_silent_worker(false, &fixture.trouble->reads_stall, &fixture);
-    read_beside_a_silent_worker(true, &fixture.trouble->reads_silent, &fixture);
-    read_beside_a_silent_worker(true, &fixture.trouble->reads_stall, &fixture);
+    check_hedged_reads(false, &fixture.trouble->reads_silent, &fixture);
+    check_hedged_reads(false, &fixture.trouble->reads_stall, &fixture);
+    check_hedged_reads(true, &fixture.trouble->reads_silent, &fixture);
+    check_hedged_reads(true, &fixture.trouble->reads_stall, &fixture);
     fixture_stop(&fixture);
 }
 
@@ -700,8 +701,9 @@ static uint64_t read_past_a_silent_local_worker(void)
     return took_ms;
 }
 
-/* Were it not, each time would take 7 s. A slow machine may need as long once, but not always. */
-static void a_silent_local_worker_is_soon_left_when_another_one_has_the_file(void **state)
+/* Without failover every attempt would take 7 s. A slow machine may take that long once, but not
+ * five times. */
+static void a_hung_local_worker_fails_over_quickly_to_a_replica(void **state)
 {
     uint64_t least_ms = UINT64_MAX;
 
@@ -779,7 +781,7 @@ static void every_write_type_stores_the_bytes(void **state)
     free(data);
 }
 
-static void a_staging_file_is_written_anywhere(void **state)
+static void a_staging_file_allows_random_writes(void **state)
 {
     static const enum alx_write_type types[] = {ALX_WRITE_MUST_CACHE, ALX_WRITE_CACHE_THROUGH,
                                                 ALX_WRITE_THROUGH, ALX_WRITE_ASYNC_THROUGH};
@@ -810,7 +812,7 @@ static void a_staging_file_is_written_anywhere(void **state)
     fixture_stop(&fixture);
 }
 
-static void what_goes_to_a_worker_elsewhere_is_written_in_order(void **state)
+static void remote_writes_must_be_sequential(void **state)
 {
     struct fixture fixture = fixture_start(&remote);
     struct alx_create_options create = {.write_type = ALX_WRITE_THROUGH};
@@ -847,7 +849,7 @@ static void a_cancelled_file_leaves_nothing(void **state)
     }
 }
 
-static void a_full_cache_fails_what_it_must_and_nothing_else(void **state)
+static void a_full_cache_fails_must_cache_but_not_cache_through(void **state)
 {
     struct fixture fixture = fixture_start(&local);
     struct alx_create_options create = {.write_type = ALX_WRITE_MUST_CACHE};
@@ -861,7 +863,7 @@ static void a_full_cache_fails_what_it_must_and_nothing_else(void **state)
     atomic_store(&fixture.trouble->worker_full, true);
     assert_ok(alx_file_create(fixture.fs, "/m", &create, &file, &err), err);
     code = alx_file_write(file, data, 3 * MIB, &err);
-    if (code == ALX_OK) { /* the refusal may come back only at the close */
+    if (code == ALX_OK) { /* the error may not arrive until close */
         code = alx_file_close(file, &err);
     } else {
         alx_file_cancel(file);
@@ -875,7 +877,7 @@ static void a_full_cache_fails_what_it_must_and_nothing_else(void **state)
     fixture_stop(&fixture);
 }
 
-static void a_block_that_finds_no_room_goes_to_another_worker(void **state)
+static void a_refused_block_goes_to_another_worker(void **state)
 {
     struct fake_options options = {.block_bytes = MIB, .no_handle = true, .second_worker = true};
     struct fixture fixture = fixture_start(&options);
@@ -889,8 +891,9 @@ static void a_block_that_finds_no_room_goes_to_another_worker(void **state)
     fixture_stop(&fixture);
 }
 
-/* A worker waits for room, while the client goes on until its queue and the worker's window are full. */
-static void what_was_sent_to_a_full_worker_is_sent_to_the_other_one(void **state)
+/* The worker waits for free space, while the client sends until its queue and the worker's window
+ * are full. */
+static void data_sent_to_a_full_worker_is_resent_to_another(void **state)
 {
     struct fake_options options = {
         .block_bytes = 16 * MIB, .no_handle = true, .second_worker = true};
@@ -905,7 +908,7 @@ static void what_was_sent_to_a_full_worker_is_sent_to_the_other_one(void **state
     write_one(&fixture, "/m", ALX_WRITE_MUST_CACHE, data, 6 * MIB);
     assert_int_equal(atomic_load(&fixture.trouble->refused_at_bytes), 0);
     fixture_stop(&fixture);
-    fixture = fixture_start(&options); /* which does not know yet who is full */
+    fixture = fixture_start(&options); /* a new client does not know which worker is full */
     atomic_store(&fixture.trouble->blocks_refused, 1);
     assert_ok(alx_file_create(fixture.fs, "/at-once", &create, &file, &err), err);
     assert_ok(alx_file_write(file, data, 16 * MIB, &err), err);
@@ -915,7 +918,7 @@ static void what_was_sent_to_a_full_worker_is_sent_to_the_other_one(void **state
     fixture_stop(&fixture);
 }
 
-static void who_avoids_eviction_writes_elsewhere_when_the_local_worker_is_full(void **state)
+static void avoid_eviction_policy_skips_a_full_local_worker(void **state)
 {
     static const char *const extra[] = {
         "alluxio.user.block.write.location.policy.class=LocalFirstAvoidEvictionPolicy", NULL};
@@ -938,7 +941,7 @@ static void who_avoids_eviction_writes_elsewhere_when_the_local_worker_is_full(v
     }
 }
 
-static void what_the_ufs_refused_at_first_is_written_through_later(void **state)
+static void a_failed_write_through_is_retried_by_the_next_write(void **state)
 {
     struct fixture fixture = fixture_start(&local);
     struct alx_create_options create = {.write_type = ALX_WRITE_ASYNC_THROUGH};
@@ -951,7 +954,7 @@ static void what_the_ufs_refused_at_first_is_written_through_later(void **state)
     (void)state;
     assert_ok(alx_file_create(fixture.fs, "/f", &create, &file, &err), err);
     (void)snprintf(ufs_path, sizeof(ufs_path), "%s", alx_file_status(file)->ufs_path);
-    assert_int_equal(mkdir(ufs_path, 0700), 0); /* so that it is refused */
+    assert_int_equal(mkdir(ufs_path, 0700), 0); /* makes the UFS write fail */
     assert_ok(alx_file_write(file, data, 32 * MIB, &err), err);
     atomic_store(&fixture.trouble->worker_full, true);
     creates = fake_cluster_counts(fixture.cluster).creates;
@@ -978,19 +981,19 @@ static void open_without_worker(void)
     assert_true(alx_file_fresh(opened));
 }
 
-/* Else who keeps it open reads it over the network for good. */
-static void what_was_opened_without_the_worker_is_opened_anew_when_it_is_back(void **state)
+/* Otherwise a reader that keeps the file open would read it over the network forever. */
+static void a_file_opened_without_the_worker_goes_stale_when_it_returns(void **state)
 {
     (void)state;
     restarted = fixture_start(&local);
     fake_cluster_add_file(restarted.cluster, "/f", 1000, 1);
     fake_cluster_restart_worker(restarted.cluster, open_without_worker);
-    expect_stale(opened); /* it is looked for each second */
+    expect_stale(opened); /* the client probes for the worker every second */
     alx_file_cancel(opened);
     fixture_stop(&restarted);
 }
 
-static void the_worker_dying_fails_the_write_that_it_alone_had(void **state)
+static void a_worker_crash_fails_only_cache_only_writes(void **state)
 {
     struct fixture fixture = fixture_start(&local);
     struct alx_create_options create = {.write_type = ALX_WRITE_MUST_CACHE};
@@ -1013,8 +1016,8 @@ static void the_worker_dying_fails_the_write_that_it_alone_had(void **state)
     fixture_stop(&fixture);
 }
 
-/* What is written to the only worker ends the time since when none has answered. */
-static void check_noticed(const struct fake_options *options)
+/* Check that a successful write to the only worker ends the worker outage. */
+static void check_write_ends_outage(const struct fake_options *options)
 {
     static const char *const extra[] = {"alluxd.user.worker.retry.max.duration=1ms", NULL};
     const struct alx_error refused = {.code = ALX_UNAVAILABLE, .posix = ECONNREFUSED};
@@ -1044,14 +1047,14 @@ static void check_noticed(const struct fake_options *options)
     fixture_stop(&fixture);
 }
 
-static void a_worker_that_takes_what_is_written_has_answered(void **state)
+static void a_successful_write_ends_a_worker_outage(void **state)
 {
     (void)state;
-    check_noticed(&local);
-    check_noticed(&remote);
+    check_write_ends_outage(&local);
+    check_write_ends_outage(&remote);
 }
 
-static void an_answer_lost_at_close_completes_once(void **state)
+static void a_lost_reply_at_close_completes_the_file_once(void **state)
 {
     struct fixture fixture = fixture_start(&local);
     struct alx_create_options create = {.write_type = ALX_WRITE_MUST_CACHE};
@@ -1080,7 +1083,7 @@ struct reader_thread {
     unsigned index;
 };
 
-static void *read_in_turns(void *arg)
+static void *read_interleaved(void *arg)
 {
     struct reader_thread *reader = arg;
 
@@ -1092,7 +1095,7 @@ static void *read_in_turns(void *arg)
     return NULL;
 }
 
-static void threads_may_read_one_file_in_turns(void **state)
+static void threads_may_interleave_reads_of_one_file(void **state)
 {
     (void)state;
     for (unsigned where = 0; where < 2; where++) {
@@ -1105,7 +1108,7 @@ static void threads_may_read_one_file_in_turns(void **state)
         file = open_file(&fixture, "/f");
         for (unsigned i = 0; i < 4; i++) {
             readers[i] = (struct reader_thread){file, 6 * MIB + 5, i};
-            assert_int_equal(pthread_create(&threads[i], NULL, read_in_turns, &readers[i]), 0);
+            assert_int_equal(pthread_create(&threads[i], NULL, read_interleaved, &readers[i]), 0);
         }
         for (unsigned i = 0; i < 4; i++) {
             (void)pthread_join(threads[i], NULL);
@@ -1130,13 +1133,13 @@ static void loading_brings_the_file_into_the_cache(void **state)
     fixture_stop(&fixture);
 }
 
-static void a_store_that_is_too_slow_is_named(void **state)
+static void a_slow_ufs_is_named_in_the_error(void **state)
 {
     static const char *const extra[] = {"alluxio.user.block.read.retry.max.duration=500ms", NULL};
 
     (void)state;
-    for (int far = 0; far < 2; far++) {
-        struct fake_options options = far ? remote : local;
+    for (int is_remote = 0; is_remote < 2; is_remote++) {
+        struct fake_options options = is_remote ? remote : local;
         struct fixture fixture;
         struct alx_file *file;
         struct alx_error err;
@@ -1163,43 +1166,43 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(reading_gives_the_bytes_of_the_file),
         cmocka_unit_test(a_complete_file_is_read_without_the_worker),
-        cmocka_unit_test(the_worker_hears_what_is_read_again),
-        cmocka_unit_test(an_old_worker_is_told_once_what_is_read_again),
+        cmocka_unit_test(rereads_are_reported_to_the_worker),
+        cmocka_unit_test(rereads_are_reported_to_an_old_worker_only_once),
         cmocka_unit_test(a_partial_file_survives_its_worker),
-        cmocka_unit_test(no_room_to_cache_is_read_by_stream),
-        cmocka_unit_test(what_is_held_is_read_on_whatever_becomes_of_it),
+        cmocka_unit_test(a_full_cache_falls_back_to_streaming),
+        cmocka_unit_test(a_held_file_survives_change_and_eviction),
         cmocka_unit_test(a_file_that_is_too_long_for_this_host_is_not_held),
-        cmocka_unit_test(a_worker_that_fails_halfway_is_asked_again),
-        cmocka_unit_test(chunks_of_every_size_are_put_together),
-        cmocka_unit_test(what_a_worker_sends_wrongly_is_told),
-        cmocka_unit_test(a_worker_that_waited_in_vain_is_asked_again),
+        cmocka_unit_test(a_read_that_fails_halfway_is_retried),
+        cmocka_unit_test(chunks_of_every_size_are_reassembled),
+        cmocka_unit_test(protocol_errors_are_reported),
+        cmocka_unit_test(an_open_that_times_out_on_the_worker_is_retried),
         cmocka_unit_test(a_changed_ufs_file_is_seen_at_open),
-        cmocka_unit_test(a_shorter_ufs_file_is_an_error_that_says_so),
+        cmocka_unit_test(a_truncated_ufs_file_gives_a_clear_error),
         cmocka_unit_test(directories_and_unfinished_files_cannot_be_read),
         cmocka_unit_test(an_interrupted_fetch_leaves_the_connection_usable),
-        cmocka_unit_test(a_local_worker_that_stands_still_is_left_alone),
-        cmocka_unit_test(what_a_worker_did_not_hear_is_not_safe),
-        cmocka_unit_test(a_range_that_does_not_come_in_time_is_an_error),
-        cmocka_unit_test(a_silent_stream_ends_with_the_readers_time),
-        cmocka_unit_test(a_silent_stream_ends_with_an_interrupt),
-        cmocka_unit_test(a_worker_that_says_nothing_is_outrun_by_another_one),
-        cmocka_unit_test(a_silent_local_worker_is_soon_left_when_another_one_has_the_file),
+        cmocka_unit_test(a_hung_local_worker_is_bypassed),
+        cmocka_unit_test(make_recoverable_fails_without_acknowledgement),
+        cmocka_unit_test(a_range_request_that_times_out_is_an_error),
+        cmocka_unit_test(a_stalled_stream_ends_at_the_deadline),
+        cmocka_unit_test(a_stalled_stream_can_be_interrupted),
+        cmocka_unit_test(a_read_from_an_unresponsive_worker_is_hedged),
+        cmocka_unit_test(a_hung_local_worker_fails_over_quickly_to_a_replica),
         cmocka_unit_test(every_write_type_stores_the_bytes),
-        cmocka_unit_test(a_staging_file_is_written_anywhere),
-        cmocka_unit_test(what_goes_to_a_worker_elsewhere_is_written_in_order),
+        cmocka_unit_test(a_staging_file_allows_random_writes),
+        cmocka_unit_test(remote_writes_must_be_sequential),
         cmocka_unit_test(a_cancelled_file_leaves_nothing),
-        cmocka_unit_test(a_full_cache_fails_what_it_must_and_nothing_else),
-        cmocka_unit_test(a_block_that_finds_no_room_goes_to_another_worker),
-        cmocka_unit_test(what_was_sent_to_a_full_worker_is_sent_to_the_other_one),
-        cmocka_unit_test(who_avoids_eviction_writes_elsewhere_when_the_local_worker_is_full),
-        cmocka_unit_test(what_the_ufs_refused_at_first_is_written_through_later),
-        cmocka_unit_test(what_was_opened_without_the_worker_is_opened_anew_when_it_is_back),
-        cmocka_unit_test(the_worker_dying_fails_the_write_that_it_alone_had),
-        cmocka_unit_test(a_worker_that_takes_what_is_written_has_answered),
-        cmocka_unit_test(an_answer_lost_at_close_completes_once),
-        cmocka_unit_test(threads_may_read_one_file_in_turns),
+        cmocka_unit_test(a_full_cache_fails_must_cache_but_not_cache_through),
+        cmocka_unit_test(a_refused_block_goes_to_another_worker),
+        cmocka_unit_test(data_sent_to_a_full_worker_is_resent_to_another),
+        cmocka_unit_test(avoid_eviction_policy_skips_a_full_local_worker),
+        cmocka_unit_test(a_failed_write_through_is_retried_by_the_next_write),
+        cmocka_unit_test(a_file_opened_without_the_worker_goes_stale_when_it_returns),
+        cmocka_unit_test(a_worker_crash_fails_only_cache_only_writes),
+        cmocka_unit_test(a_successful_write_ends_a_worker_outage),
+        cmocka_unit_test(a_lost_reply_at_close_completes_the_file_once),
+        cmocka_unit_test(threads_may_interleave_reads_of_one_file),
         cmocka_unit_test(loading_brings_the_file_into_the_cache),
-        cmocka_unit_test(a_store_that_is_too_slow_is_named),
+        cmocka_unit_test(a_slow_ufs_is_named_in_the_error),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

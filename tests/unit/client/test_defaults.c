@@ -24,7 +24,7 @@ static void only_the_attributes_that_are_set_are_sent(void **state)
 {
     static const struct {
         struct alx_attributes attributes;
-        const char *sent; /* of the mode: the owner's digit; an action: 0 deletes, 1 frees */
+        const char *sent; /* mode: the owner's digit; action: 0 is delete, 1 is free */
     } cases[] = {
         {{.pinned = 1}, "pinned=1 "},
         {{.mask = ALX_SET_PINNED}, "pinned=0 "},

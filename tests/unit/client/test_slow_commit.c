@@ -3,7 +3,7 @@
 
 #include "client_fixture.h"
 
-static void a_commit_goes_on_while_the_worker_answers_probes(void **state)
+static void a_commit_continues_while_the_worker_replies_to_probes(void **state)
 {
     struct fixture fixture = fixture_start(&(struct fake_options){.block_bytes = 1u << 20});
     const struct alx_create_options options = {.mode = 0644, .write_type = ALX_WRITE_MUST_CACHE};
@@ -25,7 +25,7 @@ static void a_commit_goes_on_while_the_worker_answers_probes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_commit_goes_on_while_the_worker_answers_probes),
+        cmocka_unit_test(a_commit_continues_while_the_worker_replies_to_probes),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

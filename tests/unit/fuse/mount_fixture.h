@@ -48,7 +48,7 @@ static inline void pause_ms(long ms)
     (void)nanosleep(&pause, NULL);
 }
 
-/* The program beside this test's folder. */
+/* Find alluxio-fuse relative to this test's executable. */
 static inline void find_program(char out[PATH_MAX])
 {
     char self[PATH_MAX - 64];
@@ -89,7 +89,7 @@ static inline pid_t start_program(struct mounted *mounted, const char *options)
     argv[at] = NULL;
     pid = fork();
     if (pid == 0) {
-        /* Or it would stay when a check fails, and who reads our output would wait for it. */
+        /* Otherwise the mount would outlive a failed test and keep its output pipe open. */
         (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
         (void)execv(mounted->program, argv);
         _exit(127);
@@ -190,7 +190,7 @@ static inline void check_content(struct mounted *mounted, const char *path, cons
     uint64_t got_length = 0;
     uint8_t *got = NULL;
 
-    /* The last close of a file is told to the mount after close(2) returned. */
+    /* The kernel sends RELEASE asynchronously, after close(2) has returned. */
     for (long waited = 0; waited < PATIENCE_MS; waited += 5) {
         got = fake_cluster_content(mounted->cluster, path, &got_length);
         if (got != NULL && got_length == length && memcmp(got, want, length) == 0) {

@@ -39,7 +39,7 @@ static void files_are_read_in_every_way(void **state)
     read_ways(&(struct fake_options){.block_bytes = MIB, .no_handle = true}, "ro");
 }
 
-static void an_open_again_asks_nobody(void **state)
+static void reopening_needs_no_rpc(void **state)
 {
     struct mounted mounted;
     struct fake_counts before, after;
@@ -59,11 +59,11 @@ static void an_open_again_asks_nobody(void **state)
         check_file(&mounted, "small", 10000, 1);
     }
     after = fake_cluster_counts(mounted.cluster);
-    assert_true(after.calls - before.calls < 20); /* the mount itself asks now and then */
-    /* A master that is not heard on a busy machine ends the trust in what is known. */
+    assert_true(after.calls - before.calls < 20); /* the mount makes a few background calls */
+    /* On a busy machine, a late reply from the master invalidates the cached metadata. */
     assert_true(after.cache_handle_opens - before.cache_handle_opens < 10);
     assert_int_equal(after.reads, 0);
-    /* Until the worker is another one. */
+    /* After a worker restart the file is opened again. */
     fake_cluster_restart_worker(mounted.cluster, NULL);
     for (long waited = 0; waited < PATIENCE_MS; waited += 5) {
         check_file(&mounted, "f", 300000, 1);
@@ -116,7 +116,7 @@ static void directories_are_listed_whole_and_in_order(void **state)
     assert_int_equal(errno, 0);
     assert_int_equal(count, 2345);
     assert_int_equal(dots, 2);
-    seekdir(dir, middle); /* back, over pages that are gone */
+    seekdir(dir, middle); /* back to a page that was discarded */
     entry = readdir(dir);
     assert_non_null(entry);
     assert_string_equal(entry->d_name, "f1200");
@@ -148,7 +148,7 @@ static void write_ways(const struct fake_options *options, const char *mount_opt
     int fd;
 
     mount_it(&mounted, options, mount_options);
-    /* In one go, and over. */
+    /* Create, overwrite, append and truncate. */
     write_file(&mounted, "a", O_CREAT | O_EXCL | O_WRONLY, "hello");
     assert_int_equal(stat(at_mount(&mounted, "a"), &status), 0);
     assert_int_equal(status.st_size, 5);
@@ -169,7 +169,7 @@ static void write_ways(const struct fake_options *options, const char *mount_opt
     assert_true(fd >= 0);
     assert_int_equal(close(fd), 0);
     check_content(&mounted, "/e", "", 0);
-    /* A large one, in pieces of a megabyte. */
+    /* A large file, in writes of 1 MiB. */
     fake_fill(large, 3 * MIB, 0, 7);
     fd = open(at_mount(&mounted, "l"), O_CREAT | O_WRONLY, 0600);
     for (size_t at = 0; at < 3 * MIB; at += MIB) {
@@ -182,7 +182,7 @@ static void write_ways(const struct fake_options *options, const char *mount_opt
     check_content(&mounted, "/l", large, 3 * MIB);
     check_file(&mounted, "l", 3 * MIB, 7);
     if (!options->no_handle) {
-        /* Anywhere, and read back from the same descriptor. */
+        /* Random writes, read back through the same descriptor. */
         fd = open(at_mount(&mounted, "r"), O_CREAT | O_RDWR, 0600);
         assert_int_equal(pwrite(fd, "tail", 4, 4996), 4);
         assert_int_equal(pwrite(fd, "head", 4, 0), 4);
@@ -242,14 +242,14 @@ static void redirections_of_a_shell_keep_all_output(void **state)
         check_content(&mounted, "/b", "one\ntwo\nthree\n", 14);
         run_shell(&mounted, "echo one > c; echo two >> c; cat c c > d");
         check_content(&mounted, "/d", "one\ntwo\none\ntwo\n", 16);
-        /* The opener goes first; its child writes on. */
+        /* The opener closes first, and its child keeps writing. */
         run_shell(&mounted, "sh -c '(echo early; sleep 0.2; echo late) > e & wait'");
         check_content(&mounted, "/e", "early\nlate\n", 11);
         unmount_it(&mounted);
     }
 }
 
-static void a_descriptor_outlives_its_close_in_the_opener(void **state)
+static void a_duplicated_descriptor_stays_writable_after_close(void **state)
 {
     struct mounted mounted;
     const char *options[] = {NULL, "no_passthrough"};
@@ -265,7 +265,7 @@ static void a_descriptor_outlives_its_close_in_the_opener(void **state)
         fd = open(at_mount(&mounted, "f"), O_CREAT | O_WRONLY, 0600);
         assert_int_equal(write(fd, "first ", 6), 6);
         copy = dup(fd);
-        assert_int_equal(close(fd), 0); /* completes what is there */
+        assert_int_equal(close(fd), 0); /* commits the data so far */
         check_content(&mounted, "/f", "first ", 6);
         assert_int_equal(write(copy, "second ", 7), 7);
         assert_int_equal(write(copy, "third", 5), 5);
@@ -275,8 +275,8 @@ static void a_descriptor_outlives_its_close_in_the_opener(void **state)
     }
 }
 
-/* Where no worker would complete it should this mount die, fsync(2) does. */
-static void what_is_synced_is_in_its_place(void **state)
+/* fsync(2) completes the file if the worker could not do so after a crash of the mount. */
+static void fsync_completes_the_file_with_an_old_worker(void **state)
 {
     static const char *const must_cache[] = {"alluxio.user.file.writetype.default=MUST_CACHE",
                                              NULL};
@@ -295,7 +295,7 @@ static void what_is_synced_is_in_its_place(void **state)
         fd = open(at_mount(&mounted, "f"), O_CREAT | O_WRONLY, 0600);
         assert_int_equal(write(fd, "first ", 6), 6);
         copy = dup(fd);
-        assert_int_equal(close(fd), 0); /* completes what is there */
+        assert_int_equal(close(fd), 0); /* commits the data so far */
         for (unsigned round = 1; round < 3; round++) {
             assert_int_equal(write(copy, "second", 6), 6);
             assert_int_equal(fsync(copy), 0);
@@ -308,8 +308,8 @@ static void what_is_synced_is_in_its_place(void **state)
     }
 }
 
-/* Somebody else's close(2) says so, and the next one completes the file. */
-static void what_is_still_written_outlives_a_failed_completion(void **state)
+/* close(2) of another descriptor reports the failure, and the next close completes the file. */
+static void an_open_writer_survives_a_failed_completion(void **state)
 {
     static const char *const must_cache[] = {"alluxio.user.file.writetype.default=MUST_CACHE",
                                              NULL};
@@ -341,7 +341,7 @@ static void what_is_still_written_outlives_a_failed_completion(void **state)
             assert_int_equal(close(fd), 0);
             check_content(&mounted, name, "first second", 6 + later * 6);
         }
-        /* So does a rename. */
+        /* A rename reports the failure too. */
         fd = open(at_mount(&mounted, "h"), O_CREAT | O_WRONLY, 0600);
         assert_int_equal(write(fd, "first ", 6), 6);
         atomic_store(&mounted.trouble->commits_fail, 1);
@@ -356,7 +356,7 @@ static void what_is_still_written_outlives_a_failed_completion(void **state)
     }
 }
 
-static void names_are_changed_as_posix_says(void **state)
+static void namespace_operations_follow_posix(void **state)
 {
     struct mounted mounted;
     struct timespec times[2] = {{.tv_sec = 1000}, {.tv_sec = 2000, .tv_nsec = 5000000}};
@@ -384,7 +384,7 @@ static void names_are_changed_as_posix_says(void **state)
     assert_int_equal(errno, EEXIST);
     fd = open(at_mount(&mounted, "d/g"), O_RDONLY);
     assert_int_equal(rename(at_mount(&mounted, "d/f"), at_mount(&mounted, "d/g")), 0);
-    assert_int_equal(read(fd, buffer, sizeof(buffer)), 1); /* the replaced one, still open */
+    assert_int_equal(read(fd, buffer, sizeof(buffer)), 1); /* the replaced file is still open */
     assert_int_equal(buffer[0], 'g');
     assert_int_equal(close(fd), 0);
     check_content(&mounted, "/d/g", "f", 1);
@@ -397,13 +397,13 @@ static void names_are_changed_as_posix_says(void **state)
     assert_int_equal(status.st_mtim.tv_sec, 2000);
     assert_int_equal(status.st_mtim.tv_nsec, 5000000);
     assert_int_equal(status.st_atim.tv_sec, 1000);
-    /* Deleted while it is open: the reader goes on. */
+    /* A file deleted while open stays readable. */
     fd = open(at_mount(&mounted, "e/g"), O_RDONLY);
     assert_int_equal(unlink(at_mount(&mounted, "e/g")), 0);
     assert_int_equal(pread(fd, buffer, sizeof(buffer), 0), 1);
     assert_int_equal(fstat(fd, &status), 0);
     assert_int_equal(close(fd), 0);
-    /* Deleted while it is written: nothing comes back. */
+    /* A file deleted while being written does not reappear. */
     fd = open(at_mount(&mounted, "e/w"), O_CREAT | O_WRONLY, 0600);
     assert_int_equal(write(fd, "x", 1), 1);
     assert_int_equal(rename(at_mount(&mounted, "e"), at_mount(&mounted, "f")), 0);
@@ -464,7 +464,7 @@ static void a_mapping_shows_the_file(void **state)
     unmount_it(&mounted);
 }
 
-static void a_changed_file_is_read_anew(void **state)
+static void a_changed_file_is_reloaded(void **state)
 {
     struct mounted mounted;
     struct stat status;
@@ -479,7 +479,7 @@ static void a_changed_file_is_read_anew(void **state)
     fake_cluster_change_ufs(mounted.cluster, "/f", 90000, 6);
     assert_int_equal(stat(at_mount(&mounted, "f"), &status), 0);
     for (long waited = 0; waited < PATIENCE_MS && status.st_size != 90000; waited += 5) {
-        int fd = open(at_mount(&mounted, "f"), O_RDONLY); /* makes the master look */
+        int fd = open(at_mount(&mounted, "f"), O_RDONLY); /* triggers a metadata sync */
 
         (void)close(fd);
         pause_ms(5);
@@ -515,7 +515,7 @@ static void a_stuck_reader_can_be_killed(void **state)
         _exit(0);
     }
     pause_ms(100);
-    check_file(&mounted, "g", 100000, 6); /* others are not held up */
+    check_file(&mounted, "g", 100000, 6); /* other readers are not blocked */
     assert_int_equal(kill(child, SIGKILL), 0);
     for (long waited = 0; waited < PATIENCE_MS; waited += 5) {
         if (waitpid(child, &status, WNOHANG) == child) {
@@ -565,7 +565,7 @@ static void many_threads_work_at_once(void **state)
     }
     mount_it(&mounted, &(struct fake_options){0}, NULL);
     fake_cluster_add_file(mounted.cluster, "/f", 200000, 5);
-    /* Processes: assertions of cmocka are for one thread. */
+    /* Use processes, because cmocka's assertions are not thread-safe. */
     for (unsigned i = 0; i < 6; i++) {
         shared[i] = (struct shared_file){&mounted, i};
         children[i] = fork();
@@ -598,7 +598,7 @@ static void a_dead_mount_is_mounted_again(void **state)
     assert_int_equal(kill(mounted.pid, SIGKILL), 0);
     assert_int_equal(waitpid(mounted.pid, &ended, 0), mounted.pid);
     assert_int_equal(statvfs(mounted.point, &space), -1);
-    /* The last two just before the kernel noticed, by read(2) and by io_uring. */
+    /* The last two occur just before the kernel notices, with read(2) and io_uring respectively. */
     assert_true(errno == ENOTCONN || errno == ECONNABORTED || errno == ECANCELED);
     mounted.pid = start_program(&mounted, NULL);
     wait_mounted(&mounted);
@@ -606,7 +606,7 @@ static void a_dead_mount_is_mounted_again(void **state)
     unmount_it(&mounted);
 }
 
-/* At once, and without asking the mount anything. */
+/* Return as soon as the mount is in the mount table, without sending it a request. */
 static void wait_in_table(const struct mounted *mounted)
 {
     char line[2 * PATH_MAX];
@@ -628,7 +628,7 @@ static void wait_in_table(const struct mounted *mounted)
     }
 }
 
-static void a_mount_that_has_just_begun_can_be_killed(void **state)
+static void a_starting_mount_can_be_killed(void **state)
 {
     struct mounted mounted;
 
@@ -645,13 +645,13 @@ static void a_mount_that_has_just_begun_can_be_killed(void **state)
             ended = waitpid(mounted.pid, NULL, WNOHANG);
             pause_ms(5);
         }
-        if (ended == 0) { /* it waits for itself: this ends it */
+        if (ended == 0) { /* deadlocked on its own mount: abort the connection */
             (void)umount2(mounted.point, MNT_FORCE);
         }
         assert_int_equal(ended, mounted.pid);
         atomic_store(&mounted.trouble->master_silent, 0);
         mounted.pid = start_program(&mounted, NULL);
-        if (attempt < 4) { /* the last one is left in peace */
+        if (attempt < 4) { /* the last mount runs undisturbed */
             wait_in_table(&mounted);
             atomic_store(&mounted.trouble->master_silent, 1000000);
             pause_ms(20);
@@ -661,7 +661,7 @@ static void a_mount_that_has_just_begun_can_be_killed(void **state)
     unmount_it(&mounted);
 }
 
-static void a_mount_that_is_unmounted_at_once_ends_well(void **state)
+static void an_immediate_unmount_exits_cleanly(void **state)
 {
     struct mounted mounted;
 
@@ -682,8 +682,9 @@ static void a_mount_that_is_unmounted_at_once_ends_well(void **state)
     unmount_it(&mounted);
 }
 
-/* The kernel tells no release of what is open when the mount goes (its memory is counted by ASan). */
-static void a_file_open_at_the_end_is_completed(void **state)
+/* The kernel sends no RELEASE for files that are open when the mount ends. ASan checks that they
+ * are freed. */
+static void a_file_open_at_shutdown_is_completed(void **state)
 {
     struct mounted mounted;
     char path[16];
@@ -702,11 +703,11 @@ static void a_file_open_at_the_end_is_completed(void **state)
         assert_int_equal(write(fd, "kept", 4), 4);
         assert_int_equal(kill(mounted.pid, SIGTERM), 0);
         assert_int_equal(waitpid(mounted.pid, &status, 0), mounted.pid);
-        (void)close(fd); /* of a connection that is gone: its errno is the kernel's affair */
+        (void)close(fd); /* the connection is gone, so the result depends on the kernel */
         if (!WIFSIGNALED(status)) {
             break;
         }
-        /* It had not told anybody yet that it is mounted: then it ends at once. */
+        /* The signal came before the mount had reported readiness, so it exited at once. Retry. */
         mounted.pid = start_program(&mounted, NULL);
         wait_mounted(&mounted);
     }
@@ -738,7 +739,7 @@ static void check_error(const struct mounted *mounted, const char *arguments, co
     }
 }
 
-static void mistakes_are_named(void **state)
+static void usage_errors_are_explained(void **state)
 {
     struct mounted mounted;
     char arguments[512];
@@ -786,24 +787,24 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(files_are_read_in_every_way),
-        cmocka_unit_test(an_open_again_asks_nobody),
+        cmocka_unit_test(reopening_needs_no_rpc),
         cmocka_unit_test(directories_are_listed_whole_and_in_order),
         cmocka_unit_test(files_are_written_in_every_way),
         cmocka_unit_test(redirections_of_a_shell_keep_all_output),
-        cmocka_unit_test(a_descriptor_outlives_its_close_in_the_opener),
-        cmocka_unit_test(what_is_synced_is_in_its_place),
-        cmocka_unit_test(what_is_still_written_outlives_a_failed_completion),
-        cmocka_unit_test(names_are_changed_as_posix_says),
+        cmocka_unit_test(a_duplicated_descriptor_stays_writable_after_close),
+        cmocka_unit_test(fsync_completes_the_file_with_an_old_worker),
+        cmocka_unit_test(an_open_writer_survives_a_failed_completion),
+        cmocka_unit_test(namespace_operations_follow_posix),
         cmocka_unit_test(times_set_while_writing_stay),
         cmocka_unit_test(a_mapping_shows_the_file),
-        cmocka_unit_test(a_changed_file_is_read_anew),
+        cmocka_unit_test(a_changed_file_is_reloaded),
         cmocka_unit_test(a_stuck_reader_can_be_killed),
         cmocka_unit_test(many_threads_work_at_once),
         cmocka_unit_test(a_dead_mount_is_mounted_again),
-        cmocka_unit_test(a_mount_that_has_just_begun_can_be_killed),
-        cmocka_unit_test(a_mount_that_is_unmounted_at_once_ends_well),
-        cmocka_unit_test(a_file_open_at_the_end_is_completed),
-        cmocka_unit_test(mistakes_are_named),
+        cmocka_unit_test(a_starting_mount_can_be_killed),
+        cmocka_unit_test(an_immediate_unmount_exits_cleanly),
+        cmocka_unit_test(a_file_open_at_shutdown_is_completed),
+        cmocka_unit_test(usage_errors_are_explained),
     };
 
     (void)signal(SIGPIPE, SIG_IGN);

@@ -1,5 +1,5 @@
-/* A mount on a host without a worker: files that are longer than its disk may take, and those that are read or
- * changed while they are written in order. */
+/* A mount on a host without a worker: files over the staging limit, and files that are read or
+ * changed during a sequential write. */
 #include "mount_fixture.h"
 
 #define MUST_CACHE "alluxio.user.file.writetype.default=MUST_CACHE"
@@ -28,9 +28,9 @@ static void write_all(int fd, const uint8_t *data, size_t bytes)
     }
 }
 
-/* An old content with zeros, before and behind what the disk takes. */
-static void a_long_file_is_appended_to(struct mounted *mounted, uint64_t zeros_at, uint64_t zeros,
-                                       uint64_t length)
+/* Append to a file whose old version has a run of zeros before or after the staging limit. */
+static void check_append_to_long_file(struct mounted *mounted, uint64_t zeros_at, uint64_t zeros,
+                                      uint64_t length)
 {
     uint8_t *want = malloc(length + 2);
     int fd = open_to(mounted, "long", O_CREAT | O_TRUNC | O_WRONLY);
@@ -56,13 +56,13 @@ static void long_files_with_zeros_are_appended_to(void **state)
         skip();
     }
     mount_it(&mounted, &remote, NULL);
-    a_long_file_is_appended_to(&mounted, 2 * MIB, MIB, 4 * MIB);
-    a_long_file_is_appended_to(&mounted, MIB, MIB, 3 * MIB);
-    a_long_file_is_appended_to(&mounted, MIB, 2 * MIB, 3 * MIB); /* up to the end */
+    check_append_to_long_file(&mounted, 2 * MIB, MIB, 4 * MIB);
+    check_append_to_long_file(&mounted, MIB, MIB, 3 * MIB);
+    check_append_to_long_file(&mounted, MIB, 2 * MIB, 3 * MIB); /* up to the end */
     unmount_it(&mounted);
 }
 
-/* Reading it completes what there is, and the next write goes on from there without a copy of it. */
+/* A read completes the data so far. The next write continues from there without copying it. */
 static void long_files_are_read_while_they_are_written(void **state)
 {
     uint8_t *want = malloc(3 * MIB + 1);
@@ -78,12 +78,12 @@ static void long_files_are_read_while_they_are_written(void **state)
     mount_it(&mounted, &unbounded, NULL);
     fd = open_to(&mounted, "f", O_CREAT | O_WRONLY);
     write_all(fd, want, 3 * MIB);
-    reader = open_to(&mounted, "f", O_RDONLY | O_DIRECT); /* the kernel has it, too */
+    reader = open_to(&mounted, "f", O_RDONLY | O_DIRECT); /* bypass the page cache */
     assert_int_equal(pread(reader, seen, 4, 100), 4);
     assert_memory_equal(seen, want + 100, 4);
     atomic_store(&mounted.trouble->bytes_written, 0);
     write_all(fd, want + 3 * MIB, 1);
-    assert_int_equal(fsync(fd), 0); /* others have it from now on */
+    assert_int_equal(fsync(fd), 0); /* now visible to other clients */
     check_content(&mounted, "/f", want, 3 * MIB + 1);
     assert_int_equal(atomic_load(&mounted.trouble->bytes_written), 1);
     assert_int_equal(ftruncate(fd, 0), 0);

@@ -1,8 +1,8 @@
-/* A mount, and other clients that change the files that are written there. */
+/* Files that other clients change while a mount writes them. */
 #include "mount_fixture.h"
 
-/* The mount stood still for so long that the directory was not lent to it any more. */
-static void a_new_file_takes_the_place_of_another_clients_if_it_may(void **state)
+/* The mount hung until its delegation of the directory had expired. */
+static void a_new_file_replaces_another_clients_unless_exclusive(void **state)
 {
     static const struct {
         const char *name, *text;
@@ -17,7 +17,7 @@ static void a_new_file_takes_the_place_of_another_clients_if_it_may(void **state
         skip();
     }
     mount_it(&mounted, &(struct fake_options){0}, NULL);
-    fake_cluster_await_watcher(mounted.cluster); /* else fchmod(2) asks where the file is */
+    fake_cluster_await_watcher(mounted.cluster); /* otherwise fchmod(2) looks the file up */
     atomic_store(&mounted.trouble->lent_ms, 600000);
     fake_fill(theirs, sizeof(theirs), 0, 7);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
@@ -47,8 +47,8 @@ static void a_new_file_takes_the_place_of_another_clients_if_it_may(void **state
     unmount_it(&mounted);
 }
 
-/* Of what another client makes of a file that is being written here. */
-static void rewritten_meanwhile(const struct fake_options *options)
+/* Check what happens when another client rewrites a file that this mount is writing. */
+static void check_concurrent_rewrite(const struct fake_options *options)
 {
     struct mounted mounted;
     uint8_t want[200 + 4];
@@ -80,18 +80,18 @@ static void rewritten_meanwhile(const struct fake_options *options)
     unmount_it(&mounted);
 }
 
-static void only_appends_go_to_what_another_client_wrote_meanwhile(void **state)
+static void only_appends_survive_a_concurrent_rewrite(void **state)
 {
     (void)state;
     if (!can_mount()) {
         skip();
     }
-    rewritten_meanwhile(&(struct fake_options){0});
-    rewritten_meanwhile(&(struct fake_options){.no_handle = true, .block_bytes = MIB});
+    check_concurrent_rewrite(&(struct fake_options){0});
+    check_concurrent_rewrite(&(struct fake_options){.no_handle = true, .block_bytes = MIB});
 }
 
-/* Others append to a file while its maker writes it. Then one of them may write it anew. */
-static void a_new_file_is_joined_with_appended_lines_alone(void **state)
+/* Another client appends to a file while its creator writes it, and may then rewrite it. */
+static void a_new_file_is_merged_only_with_appends(void **state)
 {
     struct mounted mounted;
     uint8_t want[4 + 100];
@@ -102,27 +102,27 @@ static void a_new_file_is_joined_with_appended_lines_alone(void **state)
     }
     mount_it(&mounted, &(struct fake_options){0}, "attr_timeout=0");
     atomic_store(&mounted.trouble->lends_nothing, true);
-    for (unsigned anew = 0; anew < 2; anew++) {
+    for (unsigned rewritten = 0; rewritten < 2; rewritten++) {
         int fd = open(at_mount(&mounted, "f"), O_CREAT | O_TRUNC | O_WRONLY, 0644);
 
         assert_int_equal(write(fd, "made", 4), 4);
         fake_cluster_rewrite(mounted.cluster, "/f", 100, 5);
-        if (anew) {
+        if (rewritten) {
             fake_cluster_rewrite(mounted.cluster, "/f", 100, 6);
         }
         errno = 0;
-        assert_int_equal(close(fd), anew ? -1 : 0);
-        assert_int_equal(errno, anew ? ESTALE : 0);
+        assert_int_equal(close(fd), rewritten ? -1 : 0);
+        assert_int_equal(errno, rewritten ? ESTALE : 0);
         memcpy(want, "made", 4);
-        fake_fill(want + 4, 100, 0, anew ? 6 : 5);
-        check_content(&mounted, "/f", anew ? want + 4 : want, anew ? 100 : 104);
+        fake_fill(want + 4, 100, 0, rewritten ? 6 : 5);
+        check_content(&mounted, "/f", rewritten ? want + 4 : want, rewritten ? 100 : 104);
         assert_int_equal(unlink(at_mount(&mounted, "f")), 0);
     }
     unmount_it(&mounted);
 }
 
-/* Whoever has the old one open keeps it, and somebody looks before the news comes. */
-static void who_opens_what_was_replaced_gets_the_new_one(void **state)
+/* The old version is still open, and is revalidated before the invalidation arrives. */
+static void opening_a_replaced_file_gets_the_new_version(void **state)
 {
     struct mounted mounted;
     struct stat status;
@@ -145,7 +145,7 @@ static void who_opens_what_was_replaced_gets_the_new_one(void **state)
     unmount_it(&mounted);
 }
 
-/* A file was replaced while it is open here, and the new one renamed here. */
+/* Another client replaces a file that is open here. This mount then renames the new file. */
 static void a_new_name_means_the_file_that_was_renamed(void **state)
 {
     struct mounted mounted;
@@ -197,10 +197,10 @@ static void an_operation_that_always_loses_a_race_ends(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_new_file_takes_the_place_of_another_clients_if_it_may),
-        cmocka_unit_test(only_appends_go_to_what_another_client_wrote_meanwhile),
-        cmocka_unit_test(a_new_file_is_joined_with_appended_lines_alone),
-        cmocka_unit_test(who_opens_what_was_replaced_gets_the_new_one),
+        cmocka_unit_test(a_new_file_replaces_another_clients_unless_exclusive),
+        cmocka_unit_test(only_appends_survive_a_concurrent_rewrite),
+        cmocka_unit_test(a_new_file_is_merged_only_with_appends),
+        cmocka_unit_test(opening_a_replaced_file_gets_the_new_version),
         cmocka_unit_test(a_new_name_means_the_file_that_was_renamed),
         cmocka_unit_test(an_operation_that_always_loses_a_race_ends),
     };

@@ -1,4 +1,4 @@
-/* Small files, which are read through the kernel's page cache. As test_mount.c. */
+/* Small files, which are read through the kernel's page cache. Same setup as test_mount.c. */
 #include "mount_fixture.h"
 
 #include <pthread.h>
@@ -15,7 +15,7 @@ static void wait_for_handles(const struct mounted *mounted, unsigned count)
     assert_int_equal(fake_cluster_counts(mounted->cluster).handles_open, count);
 }
 
-static void a_small_file_is_held_only_by_who_has_it_open_for_long(void **state)
+static void a_small_file_is_held_only_if_it_stays_open(void **state)
 {
     struct mounted mounted;
     uint8_t data[10000];
@@ -47,8 +47,9 @@ static void a_small_file_is_held_only_by_who_has_it_open_for_long(void **state)
     unmount_it(&mounted);
 }
 
-/* The keeper of open files goes on after it: it fetches what is open for long, and gives back what was closed. */
-static void a_small_file_is_kept_for_who_may_write_it(void **state)
+/* The background thread keeps working afterwards: it gets cache handles for files that stay open,
+ * and releases those of closed files. */
+static void a_small_file_is_held_while_open_for_writing(void **state)
 {
     struct mounted mounted;
     uint8_t data[10000];
@@ -77,7 +78,7 @@ static void a_small_file_is_kept_for_who_may_write_it(void **state)
     assert_int_equal(close(fd), 0);
     wait_for_handles(&mounted, 1);
     assert_int_equal(close(writer), 0);
-    fake_cluster_evict(mounted.cluster, "/f"); /* nobody is in the way */
+    fake_cluster_evict(mounted.cluster, "/f"); /* no handle blocks the eviction */
     wait_for_handles(&mounted, 0);
     unmount_it(&mounted);
 }
@@ -91,7 +92,7 @@ static void check_start(int fd, const char *expected)
     assert_memory_equal(data, expected, strlen(expected));
 }
 
-/* Who has it open shares the kernel's pages with the writer, and with who opens it next. */
+/* An existing reader shares the page cache with the writer and with later readers. */
 static void readers_of_a_small_file_see_what_is_written(void **state)
 {
     struct mounted mounted;
@@ -103,7 +104,7 @@ static void readers_of_a_small_file_see_what_is_written(void **state)
     }
     mount_it(&mounted, &(struct fake_options){0}, NULL);
     fake_cluster_add_file(mounted.cluster, "/f", 10000, 1);
-    first = open(at_mount(&mounted, "f"), O_RDONLY); /* holds the old content */
+    first = open(at_mount(&mounted, "f"), O_RDONLY); /* holds the old version */
     assert_true(first >= 0);
     writer = open(at_mount(&mounted, "f"), O_WRONLY | O_TRUNC);
     assert_int_equal(write(writer, "new", 3), 3);
@@ -117,7 +118,7 @@ static void readers_of_a_small_file_see_what_is_written(void **state)
     unmount_it(&mounted);
 }
 
-static void readers_of_what_the_kernel_has_see_what_is_being_written(void **state)
+static void readers_of_cached_pages_see_writes_in_progress(void **state)
 {
     struct mounted mounted;
     int reader, second, writer;
@@ -148,8 +149,8 @@ static void readers_of_what_the_kernel_has_see_what_is_being_written(void **stat
     unmount_it(&mounted);
 }
 
-/* Others replace the file before the worker was asked for the old content. */
-static void what_the_kernel_dropped_is_never_taken_from_another_file(void **state)
+/* Another client replaces the file before the mount has a cache handle for the old version. */
+static void dropped_pages_are_never_read_from_another_version(void **state)
 {
     struct mounted mounted;
     uint8_t data[10000];
@@ -169,14 +170,14 @@ static void what_the_kernel_dropped_is_never_taken_from_another_file(void **stat
     assert_int_equal(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
     if (pread(fd, data, sizeof(data), 0) < 0) {
         assert_int_equal(errno, ESTALE);
-    } else { /* so slow a machine that the worker was asked before */
+    } else { /* on a slow machine, the mount got the handle first */
         check_bytes(data, sizeof(data), 0, 1);
     }
     assert_int_equal(close(fd), 0);
     unmount_it(&mounted);
 }
 
-static void the_worker_is_asked_until_it_has_what_is_open(void **state)
+static void holding_an_open_file_is_retried(void **state)
 {
     struct mounted mounted;
     int fd;
@@ -189,7 +190,7 @@ static void the_worker_is_asked_until_it_has_what_is_open(void **state)
     fake_cluster_add_file(mounted.cluster, "/f", 10000, 1);
     check_file(&mounted, "f", 10000, 1);
     wait_for_handles(&mounted, 0);
-    atomic_store(&mounted.trouble->open_expires, 1); /* the first answer */
+    atomic_store(&mounted.trouble->open_expires, 1); /* the first open times out */
     fd = open(at_mount(&mounted, "f"), O_RDONLY);
     assert_true(fd >= 0);
     wait_for_handles(&mounted, 1);
@@ -198,7 +199,7 @@ static void the_worker_is_asked_until_it_has_what_is_open(void **state)
     unmount_it(&mounted);
 }
 
-static void who_has_it_open_reads_what_was_written_before_it_was_removed(void **state)
+static void a_reader_sees_data_written_before_unlink(void **state)
 {
     struct mounted mounted;
     int reader, writer;
@@ -209,7 +210,7 @@ static void who_has_it_open_reads_what_was_written_before_it_was_removed(void **
     }
     mount_it(&mounted, &(struct fake_options){0}, NULL);
     fake_cluster_add_file(mounted.cluster, "/f", 10000, 1);
-    reader = open(at_mount(&mounted, "f"), O_RDONLY); /* holds the old content */
+    reader = open(at_mount(&mounted, "f"), O_RDONLY); /* holds the old version */
     assert_true(reader >= 0);
     writer = open(at_mount(&mounted, "f"), O_WRONLY | O_TRUNC);
     assert_int_equal(write(writer, "new", 3), 3);
@@ -220,8 +221,8 @@ static void who_has_it_open_reads_what_was_written_before_it_was_removed(void **
     unmount_it(&mounted);
 }
 
-/* What the worker does not have any more comes from the store, where it may have changed. */
-static void what_left_the_cache_is_asked_for_again(void **state)
+/* An evicted file is reloaded from the UFS, where it may have changed. */
+static void an_evicted_file_is_revalidated(void **state)
 {
     struct mounted mounted;
 
@@ -239,8 +240,8 @@ static void what_left_the_cache_is_asked_for_again(void **state)
     unmount_it(&mounted);
 }
 
-/* Nobody has to wait for it at the end. */
-static void a_mount_ends_while_the_worker_is_silent(void **state)
+/* Unmounting does not wait for the worker. */
+static void a_mount_ends_while_the_worker_hangs(void **state)
 {
     struct mounted mounted;
     int fds[3];
@@ -267,13 +268,13 @@ static void a_mount_ends_while_the_worker_is_silent(void **state)
     fake_cluster_stop(mounted.cluster);
 }
 
-/* Another client gives the file a new content, too. Who has it open goes on with this mount's. */
-static void what_this_mount_wrote_stays_for_who_has_it_open(void **state)
+/* Another client then rewrites the file. Existing readers keep this mount's version. */
+static void readers_keep_the_version_that_this_mount_wrote(void **state)
 {
     struct mounted mounted;
     struct stat status;
     uint8_t data[10000];
-    int reader, writer, cut;
+    int reader, writer, truncated;
 
     (void)state;
     if (!can_mount()) {
@@ -287,9 +288,9 @@ static void what_this_mount_wrote_stays_for_who_has_it_open(void **state)
     writer = open(at_mount(&mounted, "f"), O_WRONLY | O_TRUNC);
     assert_int_equal(write(writer, "new", 3), 3);
     assert_int_equal(close(writer), 0);
-    wait_for_handles(&mounted, 2); /* of the old content, and of the new one */
-    cut = open(at_mount(&mounted, "g"), O_RDONLY);
-    assert_true(cut >= 0);
+    wait_for_handles(&mounted, 2); /* for the old and the new version */
+    truncated = open(at_mount(&mounted, "g"), O_RDONLY);
+    assert_true(truncated >= 0);
     assert_int_equal(truncate(at_mount(&mounted, "g"), 5000), 0);
     wait_for_handles(&mounted, 4);
     fake_cluster_rewrite(mounted.cluster, "/f", 20000, 2);
@@ -297,17 +298,17 @@ static void what_this_mount_wrote_stays_for_who_has_it_open(void **state)
     check_start(reader, "new");
     assert_int_equal(fstat(reader, &status), 0);
     assert_int_equal(status.st_size, 3);
-    assert_int_equal(posix_fadvise(cut, 0, 0, POSIX_FADV_DONTNEED), 0);
-    assert_int_equal(pread(cut, data, sizeof(data), 0), 5000);
+    assert_int_equal(posix_fadvise(truncated, 0, 0, POSIX_FADV_DONTNEED), 0);
+    assert_int_equal(pread(truncated, data, sizeof(data), 0), 5000);
     check_bytes(data, 5000, 0, 3);
-    assert_int_equal(close(cut), 0);
+    assert_int_equal(close(truncated), 0);
     assert_int_equal(close(reader), 0);
     check_file(&mounted, "f", 20000, 2);
     unmount_it(&mounted);
 }
 
-/* The worker refuses what was written: the file is as it was, also for who has it open or mapped. */
-static void a_rewriting_that_fails_changes_nothing(void **state)
+/* The worker refuses the commit. The file is unchanged, also for open descriptors and mappings. */
+static void a_failed_rewrite_changes_nothing(void **state)
 {
     struct mounted mounted;
     uint8_t data[10000];
@@ -332,7 +333,7 @@ static void a_rewriting_that_fails_changes_nothing(void **state)
     atomic_store(&mounted.trouble->commits_fail, 1);
     assert_int_equal(close(writer), -1);
     for (long waited = 0; waited < PATIENCE_MS && memcmp(data, "new", 3) == 0; waited += 5) {
-        pause_ms(5); /* the mount hears of the last close after close(2) has returned */
+        pause_ms(5); /* RELEASE arrives after close(2) has returned */
         assert_int_equal(pread(reader, data, sizeof(data), 0), sizeof(data));
     }
     check_bytes(data, sizeof(data), 0, 1);
@@ -346,8 +347,8 @@ static void a_rewriting_that_fails_changes_nothing(void **state)
     unmount_it(&mounted);
 }
 
-/* The one who opened it first holds nothing, the next one does. */
-static void who_holds_nothing_reads_what_others_hold(void **state)
+/* The first open has no cache handle, but the second one does. */
+static void a_reader_uses_the_cache_handle_of_another_open(void **state)
 {
     struct mounted mounted;
     struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = 1000000000}};
@@ -376,7 +377,7 @@ static void who_holds_nothing_reads_what_others_hold(void **state)
     unmount_it(&mounted);
 }
 
-static void *read_anew(void *path)
+static void *open_and_read_new(void *path)
 {
     char data[100] = {0};
     int fd = open(path, O_RDONLY);
@@ -388,8 +389,8 @@ static void *read_anew(void *path)
     return NULL;
 }
 
-/* The worker was silent when the mount wanted to hold what it had written, for who has it open. */
-static void what_is_not_held_can_be_read_past_the_page_cache(void **state)
+/* The worker was unresponsive when the mount tried to hold the new version for existing readers. */
+static void a_version_that_is_not_held_is_readable_with_direct_io(void **state)
 {
     struct mounted mounted;
     pthread_t thread;
@@ -409,9 +410,10 @@ static void what_is_not_held_can_be_read_past_the_page_cache(void **state)
     assert_int_equal(close(writer), 0);
     atomic_store(&mounted.trouble->handles_silent, true);
     assert_int_equal(close(last), 0);
-    pause_ms(500); /* so long it tries */
-    assert_int_equal(
-        pthread_create(&thread, NULL, read_anew, (void *)(uintptr_t)at_mount(&mounted, "f")), 0);
+    pause_ms(500); /* the mount tries for this long */
+    assert_int_equal(pthread_create(&thread, NULL, open_and_read_new,
+                                    (void *)(uintptr_t)at_mount(&mounted, "f")),
+                     0);
     pause_ms(100);
     atomic_store(&mounted.trouble->handles_silent, false);
     assert_int_equal(pthread_join(thread, NULL), 0);
@@ -422,19 +424,19 @@ static void what_is_not_held_can_be_read_past_the_page_cache(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_small_file_is_held_only_by_who_has_it_open_for_long),
-        cmocka_unit_test(a_small_file_is_kept_for_who_may_write_it),
+        cmocka_unit_test(a_small_file_is_held_only_if_it_stays_open),
+        cmocka_unit_test(a_small_file_is_held_while_open_for_writing),
         cmocka_unit_test(readers_of_a_small_file_see_what_is_written),
-        cmocka_unit_test(readers_of_what_the_kernel_has_see_what_is_being_written),
-        cmocka_unit_test(what_the_kernel_dropped_is_never_taken_from_another_file),
-        cmocka_unit_test(the_worker_is_asked_until_it_has_what_is_open),
-        cmocka_unit_test(who_has_it_open_reads_what_was_written_before_it_was_removed),
-        cmocka_unit_test(what_left_the_cache_is_asked_for_again),
-        cmocka_unit_test(a_mount_ends_while_the_worker_is_silent),
-        cmocka_unit_test(what_this_mount_wrote_stays_for_who_has_it_open),
-        cmocka_unit_test(a_rewriting_that_fails_changes_nothing),
-        cmocka_unit_test(who_holds_nothing_reads_what_others_hold),
-        cmocka_unit_test(what_is_not_held_can_be_read_past_the_page_cache),
+        cmocka_unit_test(readers_of_cached_pages_see_writes_in_progress),
+        cmocka_unit_test(dropped_pages_are_never_read_from_another_version),
+        cmocka_unit_test(holding_an_open_file_is_retried),
+        cmocka_unit_test(a_reader_sees_data_written_before_unlink),
+        cmocka_unit_test(an_evicted_file_is_revalidated),
+        cmocka_unit_test(a_mount_ends_while_the_worker_hangs),
+        cmocka_unit_test(readers_keep_the_version_that_this_mount_wrote),
+        cmocka_unit_test(a_failed_rewrite_changes_nothing),
+        cmocka_unit_test(a_reader_uses_the_cache_handle_of_another_open),
+        cmocka_unit_test(a_version_that_is_not_held_is_readable_with_direct_io),
     };
 
     (void)signal(SIGPIPE, SIG_IGN);

@@ -1,4 +1,4 @@
-/* Files made in directories that the master lent to this client. */
+/* Creating files in directories that the master has delegated to this client. */
 #include "client_fixture.h"
 
 #include <errno.h>
@@ -54,8 +54,8 @@ static unsigned calls(struct fixture *fixture)
     return fake_cluster_counts(fixture->cluster).calls;
 }
 
-/* A directory /d of one's own, lent for longer than any test takes. */
-static struct fixture begin(void)
+/* Start a client with a delegation on /d that outlasts any test. */
+static struct fixture start_with_delegation(void)
 {
     struct fixture fixture = fixture_start(&(struct fake_options){0});
 
@@ -66,7 +66,7 @@ static struct fixture begin(void)
 
 static void a_file_costs_the_master_one_call(void **state)
 {
-    struct fixture fixture = begin();
+    struct fixture fixture = start_with_delegation();
     unsigned before = calls(&fixture);
     struct alx_status *status = NULL;
     struct alx_error err;
@@ -79,7 +79,7 @@ static void a_file_costs_the_master_one_call(void **state)
                          ALX_NOT_FOUND);
         write_and_close(create(&fixture, path), path);
     }
-    /* On a slow machine some are open for so long that they cost two. */
+    /* On a slow machine, some files stay open long enough to need a second call. */
     assert_in_range(calls(&fixture) - before, 100, 190);
     for (unsigned i = 0; i < 100; i++) {
         (void)snprintf(path, sizeof(path), "/d/%u", i);
@@ -88,9 +88,9 @@ static void a_file_costs_the_master_one_call(void **state)
     fixture_stop(&fixture);
 }
 
-static void a_file_that_stays_open_is_told_of(void **state)
+static void a_file_that_stays_open_is_reported(void **state)
 {
-    struct fixture fixture = begin();
+    struct fixture fixture = start_with_delegation();
     struct alx_file *file = create(&fixture, "/d/f");
 
     (void)state;
@@ -106,10 +106,10 @@ static void a_file_that_stays_open_is_told_of(void **state)
     fixture_stop(&fixture);
 }
 
-/* They have to be told before others are let into the directory. */
-static void of_many_open_files_the_master_makes_most(void **state)
+/* Unreported files must be reported before other clients can access the directory. */
+static void the_number_of_unreported_files_is_bounded(void **state)
 {
-    struct fixture fixture = begin();
+    struct fixture fixture = start_with_delegation();
     struct alx_file *files[500];
     char path[32];
 
@@ -136,10 +136,10 @@ static bool count_entry(void *context, const struct alx_status *status)
     return true;
 }
 
-/* Whatever the same client does next finds the file, though the master was not told yet. */
-static void its_maker_sees_a_new_file_at_once(void **state)
+/* Later calls of the same client find the file, although it is not reported to the master yet. */
+static void the_creator_sees_a_new_file_at_once(void **state)
 {
-    struct fixture fixture = begin();
+    struct fixture fixture = start_with_delegation();
     struct alx_attributes attributes = {0};
     struct alx_list_options list = {.sync_interval_ms = ALX_SYNC_DEFAULT};
     struct alx_create_options options = {0};
@@ -182,22 +182,22 @@ static void its_maker_sees_a_new_file_at_once(void **state)
     fixture_stop(&fixture);
 }
 
-/* As tar(1) does: before the end, and whether the master knows of the file by then or not. */
-static void times_are_kept_through_the_end(void **state)
+/* Set the times before close, as tar(1) does, for both reported and unreported files. */
+static void times_survive_close(void **state)
 {
-    struct fixture fixture = begin();
+    struct fixture fixture = start_with_delegation();
     struct alx_list_options list = {.sync_interval_ms = ALX_SYNC_DEFAULT};
     struct alx_error err;
     unsigned count = 0;
 
     (void)state;
-    for (unsigned told = 0; told < 2; told++) {
-        const char *path = told != 0 ? "/d/told" : "/d/made";
+    for (unsigned reported = 0; reported < 2; reported++) {
+        const char *path = reported != 0 ? "/d/told" : "/d/made";
         struct alx_file *file = create(&fixture, path);
         struct alx_status *status = NULL;
 
         alx_file_set_times(file, &(struct alx_attributes){.modification_time_ns = 1234567890123});
-        if (told != 0) {
+        if (reported != 0) {
             assert_ok(alx_fs_list(fixture.fs, "/d", &list, count_entry, &count, &err), err);
         }
         write_and_close(file, "x");
@@ -208,10 +208,10 @@ static void times_are_kept_through_the_end(void **state)
     fixture_stop(&fixture);
 }
 
-/* What was deleted can be made again here, and what came by another call is no news. */
+/* A deleted name can be created again, and names created by other calls are visible. */
 static void names_are_kept_up_to_date(void **state)
 {
-    struct fixture fixture = begin();
+    struct fixture fixture = start_with_delegation();
     struct alx_delete_options delete = {0};
     struct alx_status *status = NULL;
     struct alx_error err;
@@ -231,10 +231,10 @@ static void names_are_kept_up_to_date(void **state)
     fixture_stop(&fixture);
 }
 
-/* Another client has put another directory in the place of ours. */
-static void what_is_meant_for_another_directory_is_made_by_the_master(void **state)
+/* Another client has replaced the delegated directory. */
+static void create_in_a_replaced_directory_goes_to_the_master(void **state)
 {
-    struct fixture fixture = begin();
+    struct fixture fixture = start_with_delegation();
     unsigned before = calls(&fixture);
     struct alx_file *file = create(&fixture, "/d/ours");
 
@@ -248,9 +248,9 @@ static void what_is_meant_for_another_directory_is_made_by_the_master(void **sta
     fixture_stop(&fixture);
 }
 
-static void lost_answers_make_a_file_once(void **state)
+static void lost_replies_create_a_file_once(void **state)
 {
-    struct fixture fixture = begin();
+    struct fixture fixture = start_with_delegation();
     struct alx_list_options list = {.sync_interval_ms = ALX_SYNC_DEFAULT};
     struct alx_file *file = create(&fixture, "/d/a");
     struct alx_error err;
@@ -258,33 +258,33 @@ static void lost_answers_make_a_file_once(void **state)
 
     (void)state;
     atomic_store(&fixture.trouble->lose_answers, 2);
-    write_and_close(file, "one"); /* told together with its end */
+    write_and_close(file, "one"); /* reported together with its completion */
     check_content(&fixture, "/d/a", "one");
     file = create(&fixture, "/d/b");
     atomic_store(&fixture.trouble->lose_answers, 2);
     assert_ok(alx_fs_list(fixture.fs, "/d", &list, count_entry, &count, &err), err);
     assert_int_equal(count, 2);
-    write_and_close(file, "two"); /* told before */
+    write_and_close(file, "two"); /* already reported */
     check_content(&fixture, "/d/b", "two");
     assert_int_equal(fake_cluster_counts(fixture.cluster).makes, 2);
     fixture_stop(&fixture);
 }
 
-/* The master was away for longer than the directory was lent. */
-static void a_name_that_somebody_else_took_is_told_by_close(void **state)
+/* The master was unavailable until the delegation had expired. */
+static void close_fails_if_another_client_took_the_name(void **state)
 {
-    struct fixture fixture = begin();
+    struct fixture fixture = start_with_delegation();
     struct alx_file *file;
     struct alx_error err;
 
     (void)state;
     fake_cluster_add_file(fixture.cluster, "/d/f", 100, 7);
-    file = create(&fixture, "/d/f"); /* the directory is lent: it asks nobody */
+    file = create(&fixture, "/d/f"); /* no RPC: the directory is delegated */
     assert_ok(alx_file_write(file, "x", 1, &err), err);
     assert_int_equal(alx_file_close(file, &err), ALX_ABORTED);
     assert_int_equal(alx_error_errno(&err), EIO);
     assert_non_null(strstr(err.message, "/d/f"));
-    /* The other one's is untouched. */
+    /* The other client's file is untouched. */
     assert_int_equal(fake_cluster_counts(fixture.cluster).removes, 0);
     fixture_stop(&fixture);
 }
@@ -303,11 +303,11 @@ static void *close_file(void *context)
     return NULL;
 }
 
-/* The master cannot be told of the file until the worker has been replaced. Nobody knew its blocks
- * when the new one reported them, so they may be gone. */
-static void close_tells_of_a_worker_that_began_anew(void **state)
+/* The file cannot be reported to the master until the worker has restarted. The master did not know
+ * its blocks when the worker registered, so they may be gone. */
+static void close_fails_if_the_worker_restarted(void **state)
 {
-    struct fixture fixture = begin();
+    struct fixture fixture = start_with_delegation();
     struct closing closing = {.file = create(&fixture, "/d/f")};
     struct alx_status *status = NULL;
     struct alx_error err;
@@ -318,7 +318,8 @@ static void close_tells_of_a_worker_that_began_anew(void **state)
     assert_ok(alx_file_write(closing.file, "x", 1, &err), err);
     atomic_store(&fixture.trouble->master_unavailable, UINT_MAX);
     assert_int_equal(pthread_create(&thread, NULL, close_file, &closing), 0);
-    /* It asks once its data are committed; but the first to ask may be who tells of open files. */
+    /* close calls the master after the commit, but the first call may be the background report of
+     * open files. */
     for (unsigned paused = 0; paused < 200; paused += calls(&fixture) != before) {
         struct timespec pause = {.tv_nsec = 1000000};
 
@@ -334,9 +335,9 @@ static void close_tells_of_a_worker_that_began_anew(void **state)
     fixture_stop(&fixture);
 }
 
-static void what_is_thrown_away_leaves_nothing(void **state)
+static void a_cancelled_file_leaves_nothing(void **state)
 {
-    struct fixture fixture = begin();
+    struct fixture fixture = start_with_delegation();
     struct alx_file *file = create(&fixture, "/d/f");
     struct alx_status *status = NULL;
     struct alx_error err;
@@ -350,7 +351,7 @@ static void what_is_thrown_away_leaves_nothing(void **state)
     fixture_stop(&fixture);
 }
 
-static void without_a_loan_the_master_makes_the_files(void **state)
+static void without_a_delegation_the_master_creates_the_files(void **state)
 {
     struct fixture fixture = fixture_start(&(struct fake_options){0});
 
@@ -366,13 +367,13 @@ static void without_a_loan_the_master_makes_the_files(void **state)
     }
     assert_int_equal(fake_cluster_counts(fixture.cluster).makes, 0);
     assert_int_equal(fake_cluster_counts(fixture.cluster).creates, 10);
-    /* An existing directory is worth having after some files. */
+    /* The client requests a delegation on an existing directory after a few creates. */
     atomic_store(&fixture.trouble->lends_nothing, false);
     atomic_store(&fixture.trouble->lent_ms, 600000);
     for (unsigned i = 0; i < 20 && fake_cluster_counts(fixture.cluster).makes == 0; i++) {
         char path[32];
 
-        (void)snprintf(path, sizeof(path), "/d/more-%u", i); /* a pause makes it count anew */
+        (void)snprintf(path, sizeof(path), "/d/more-%u", i); /* a pause resets the count */
         write_and_close(create(&fixture, path), "x");
     }
     assert_true(fake_cluster_counts(fixture.cluster).makes >= 1);
@@ -383,17 +384,17 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_file_costs_the_master_one_call),
-        cmocka_unit_test(a_file_that_stays_open_is_told_of),
-        cmocka_unit_test(of_many_open_files_the_master_makes_most),
-        cmocka_unit_test(its_maker_sees_a_new_file_at_once),
-        cmocka_unit_test(times_are_kept_through_the_end),
+        cmocka_unit_test(a_file_that_stays_open_is_reported),
+        cmocka_unit_test(the_number_of_unreported_files_is_bounded),
+        cmocka_unit_test(the_creator_sees_a_new_file_at_once),
+        cmocka_unit_test(times_survive_close),
         cmocka_unit_test(names_are_kept_up_to_date),
-        cmocka_unit_test(what_is_meant_for_another_directory_is_made_by_the_master),
-        cmocka_unit_test(lost_answers_make_a_file_once),
-        cmocka_unit_test(a_name_that_somebody_else_took_is_told_by_close),
-        cmocka_unit_test(close_tells_of_a_worker_that_began_anew),
-        cmocka_unit_test(what_is_thrown_away_leaves_nothing),
-        cmocka_unit_test(without_a_loan_the_master_makes_the_files),
+        cmocka_unit_test(create_in_a_replaced_directory_goes_to_the_master),
+        cmocka_unit_test(lost_replies_create_a_file_once),
+        cmocka_unit_test(close_fails_if_another_client_took_the_name),
+        cmocka_unit_test(close_fails_if_the_worker_restarted),
+        cmocka_unit_test(a_cancelled_file_leaves_nothing),
+        cmocka_unit_test(without_a_delegation_the_master_creates_the_files),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

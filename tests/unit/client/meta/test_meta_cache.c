@@ -1,4 +1,4 @@
-/* The metadata cache, and statuses from the wire. */
+/* The metadata cache, and the conversion of FileInfo to a status. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 #include "client/meta/meta_cache.h"
 #include "client/status/file_info.h"
 
-static struct alx_status *make(const char *path, bool completed)
+static struct alx_status *make_status(const char *path, bool completed)
 {
     Alluxio__Grpc__File__FileInfo info = ALLUXIO__GRPC__FILE__FILE_INFO__INIT;
     struct alx_status *status = NULL;
@@ -24,22 +24,22 @@ static struct alx_status *make(const char *path, bool completed)
 
 static void put(struct meta_cache *cache, const char *path)
 {
-    struct alx_status *status = make(path, true);
+    struct alx_status *status = make_status(path, true);
 
     meta_cache_put(cache, path, status, UINT64_MAX);
     alx_status_free(status);
 }
 
-static enum meta_result ask(struct meta_cache *cache, const char *path)
+static enum meta_result look_up(struct meta_cache *cache, const char *path)
 {
     struct alx_status *status = NULL;
-    enum meta_result answer = meta_cache_get(cache, path, &status);
+    enum meta_result result = meta_cache_get(cache, path, &status);
 
-    if (answer == META_PRESENT) {
+    if (result == META_PRESENT) {
         assert_string_equal(status->path, path);
     }
     alx_status_free(status);
-    return answer;
+    return result;
 }
 
 static void entries_expire(void **state)
@@ -53,16 +53,16 @@ static void entries_expire(void **state)
     put(cache, "/a");
     meta_cache_put_absent(cache, "/b", UINT64_MAX);
     sim_clock_advance_ms(&clock, 999);
-    assert_int_equal(ask(cache, "/a"), META_PRESENT);
-    assert_int_equal(ask(cache, "/b"), META_ABSENT);
-    assert_int_equal(ask(cache, "/c"), META_UNKNOWN);
+    assert_int_equal(look_up(cache, "/a"), META_PRESENT);
+    assert_int_equal(look_up(cache, "/b"), META_ABSENT);
+    assert_int_equal(look_up(cache, "/c"), META_UNKNOWN);
     sim_clock_advance_ms(&clock, 1);
-    assert_int_equal(ask(cache, "/a"), META_UNKNOWN);
-    assert_int_equal(ask(cache, "/b"), META_UNKNOWN);
+    assert_int_equal(look_up(cache, "/a"), META_UNKNOWN);
+    assert_int_equal(look_up(cache, "/b"), META_UNKNOWN);
     meta_cache_free(cache);
 }
 
-static void the_least_recently_used_goes_first(void **state)
+static void the_least_recently_used_entry_is_evicted(void **state)
 {
     struct sim_clock clock;
     struct meta_cache *cache;
@@ -73,17 +73,17 @@ static void the_least_recently_used_goes_first(void **state)
     put(cache, "/a");
     put(cache, "/b");
     put(cache, "/c");
-    assert_int_equal(ask(cache, "/a"), META_PRESENT);
+    assert_int_equal(look_up(cache, "/a"), META_PRESENT);
     put(cache, "/d");
-    assert_int_equal(ask(cache, "/b"), META_UNKNOWN);
-    assert_int_equal(ask(cache, "/a"), META_PRESENT);
-    put(cache, "/a"); /* again: no second entry */
-    assert_int_equal(ask(cache, "/c"), META_PRESENT);
-    assert_int_equal(ask(cache, "/d"), META_PRESENT);
+    assert_int_equal(look_up(cache, "/b"), META_UNKNOWN);
+    assert_int_equal(look_up(cache, "/a"), META_PRESENT);
+    put(cache, "/a"); /* does not add a second entry */
+    assert_int_equal(look_up(cache, "/c"), META_PRESENT);
+    assert_int_equal(look_up(cache, "/d"), META_PRESENT);
     meta_cache_free(cache);
 }
 
-static void a_change_drops_the_path_its_parent_and_what_is_below(void **state)
+static void a_change_drops_the_path_its_parent_and_its_subtree(void **state)
 {
     struct sim_clock clock;
     struct meta_cache *cache;
@@ -96,61 +96,61 @@ static void a_change_drops_the_path_its_parent_and_what_is_below(void **state)
     put(cache, "/d/e/f");
     put(cache, "/d/ef");
     meta_cache_drop(cache, "/d/e", false);
-    assert_int_equal(ask(cache, "/d"), META_UNKNOWN);
-    assert_int_equal(ask(cache, "/d/e"), META_UNKNOWN);
-    assert_int_equal(ask(cache, "/d/e/f"), META_PRESENT);
+    assert_int_equal(look_up(cache, "/d"), META_UNKNOWN);
+    assert_int_equal(look_up(cache, "/d/e"), META_UNKNOWN);
+    assert_int_equal(look_up(cache, "/d/e/f"), META_PRESENT);
     meta_cache_drop(cache, "/d/e", true);
-    assert_int_equal(ask(cache, "/d/e/f"), META_UNKNOWN);
-    assert_int_equal(ask(cache, "/d/ef"), META_PRESENT);
+    assert_int_equal(look_up(cache, "/d/e/f"), META_UNKNOWN);
+    assert_int_equal(look_up(cache, "/d/ef"), META_PRESENT);
     meta_cache_free(cache);
 }
 
-static void what_was_asked_before_a_change_is_not_kept(void **state)
+static void a_reply_requested_before_a_change_is_not_cached(void **state)
 {
     struct sim_clock clock;
     struct meta_cache *cache;
-    struct alx_status *status = make("/d/a", true);
-    uint64_t asked_ns;
+    struct alx_status *status = make_status("/d/a", true);
+    uint64_t requested_ns;
 
     (void)state;
     sim_clock_init(&clock, 0);
     cache = meta_cache_new(100, 1000, &clock.clock);
-    asked_ns = clock_mono_ns(&clock.clock);
+    requested_ns = clock_mono_ns(&clock.clock);
     sim_clock_advance_ms(&clock, 1);
     meta_cache_drop(cache, "/d/a", false);
-    meta_cache_put(cache, "/d/a", status, asked_ns);
-    assert_int_equal(ask(cache, "/d/a"), META_UNKNOWN);
-    meta_cache_put_absent(cache, "/d/a", asked_ns);
-    assert_int_equal(ask(cache, "/d/a"), META_UNKNOWN);
-    meta_cache_put_absent(cache, "/e", asked_ns);
-    assert_int_equal(ask(cache, "/e"), META_ABSENT);
-    asked_ns = clock_mono_ns(&clock.clock);
-    meta_cache_put(cache, "/d/a", status, asked_ns);
-    assert_int_equal(ask(cache, "/d/a"), META_PRESENT);
+    meta_cache_put(cache, "/d/a", status, requested_ns);
+    assert_int_equal(look_up(cache, "/d/a"), META_UNKNOWN);
+    meta_cache_put_absent(cache, "/d/a", requested_ns);
+    assert_int_equal(look_up(cache, "/d/a"), META_UNKNOWN);
+    meta_cache_put_absent(cache, "/e", requested_ns);
+    assert_int_equal(look_up(cache, "/e"), META_ABSENT);
+    requested_ns = clock_mono_ns(&clock.clock);
+    meta_cache_put(cache, "/d/a", status, requested_ns);
+    assert_int_equal(look_up(cache, "/d/a"), META_PRESENT);
     sim_clock_advance_ms(&clock, 1);
     meta_cache_drop(cache, "/d", true);
-    meta_cache_put(cache, "/d/a", status, asked_ns);
-    assert_int_equal(ask(cache, "/d/a"), META_UNKNOWN);
+    meta_cache_put(cache, "/d/a", status, requested_ns);
+    assert_int_equal(look_up(cache, "/d/a"), META_UNKNOWN);
     alx_status_free(status);
     meta_cache_free(cache);
 }
 
-static void a_file_being_written_is_not_kept(void **state)
+static void an_incomplete_file_is_not_cached(void **state)
 {
     struct sim_clock clock;
     struct meta_cache *cache;
-    struct alx_status *status = make("/w", false);
+    struct alx_status *status = make_status("/w", false);
 
     (void)state;
     sim_clock_init(&clock, 0);
     cache = meta_cache_new(100, 1000, &clock.clock);
     meta_cache_put(cache, "/w", status, UINT64_MAX);
     alx_status_free(status);
-    assert_int_equal(ask(cache, "/w"), META_UNKNOWN);
+    assert_int_equal(look_up(cache, "/w"), META_UNKNOWN);
     meta_cache_free(cache);
 }
 
-static void a_status_holds_everything_in_one_block(void **state)
+static void a_status_owns_copies_of_all_fields(void **state)
 {
     Alluxio__Grpc__File__FileInfo info = ALLUXIO__GRPC__FILE__FILE_INFO__INIT;
     Alluxio__Grpc__File__PAclEntry owner = ALLUXIO__GRPC__FILE__PACL_ENTRY__INIT;
@@ -176,7 +176,7 @@ static void a_status_holds_everything_in_one_block(void **state)
     named.subject = (char *)(uintptr_t) "staff";
     acl.entries = entries;
     acl.n_entries = 2;
-    acl.mode = 0740; /* of the default ACL: the other one's is the file's */
+    acl.mode = 0740; /* for the default ACL; the access ACL uses the file's mode */
     info.acl = info.defaultacl = &acl;
     xattr.key = (char *)(uintptr_t) "user.x";
     xattr.has_value = true;
@@ -190,7 +190,7 @@ static void a_status_holds_everything_in_one_block(void **state)
     assert_int_equal(file_info_to_status(&info, &status, &err), ALX_OK);
     second = alx_status_ref(status);
     alx_status_free(status);
-    /* The three of the mode, then those of the list. */
+    /* Three entries from the mode, then the explicit entries. */
     assert_int_equal(second->acl_count, 5);
     assert_string_equal(second->acl[0], "user::rwx");
     assert_string_equal(second->acl[1], "group::r-x");
@@ -212,7 +212,7 @@ static void a_status_holds_everything_in_one_block(void **state)
     alx_status_free(second);
 }
 
-static void nonsense_from_a_master_is_refused(void **state)
+static void invalid_file_info_is_rejected(void **state)
 {
     struct alx_status *status = NULL;
     struct alx_error err;
@@ -233,12 +233,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(entries_expire),
-        cmocka_unit_test(the_least_recently_used_goes_first),
-        cmocka_unit_test(a_change_drops_the_path_its_parent_and_what_is_below),
-        cmocka_unit_test(what_was_asked_before_a_change_is_not_kept),
-        cmocka_unit_test(a_file_being_written_is_not_kept),
-        cmocka_unit_test(a_status_holds_everything_in_one_block),
-        cmocka_unit_test(nonsense_from_a_master_is_refused),
+        cmocka_unit_test(the_least_recently_used_entry_is_evicted),
+        cmocka_unit_test(a_change_drops_the_path_its_parent_and_its_subtree),
+        cmocka_unit_test(a_reply_requested_before_a_change_is_not_cached),
+        cmocka_unit_test(an_incomplete_file_is_not_cached),
+        cmocka_unit_test(a_status_owns_copies_of_all_fields),
+        cmocka_unit_test(invalid_file_info_is_rejected),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -6,7 +6,7 @@
 
 #include "client_fixture.h"
 
-static void status_tells_what_the_master_says(void **state)
+static void status_matches_the_masters_reply(void **state)
 {
     struct fixture fixture = fixture_start(&(struct fake_options){.block_bytes = 1 << 20});
     const struct conf *conf = fake_cluster_conf(fixture.cluster);
@@ -57,7 +57,7 @@ struct seen {
     unsigned count, stop_after;
 };
 
-static bool see(void *context, const struct alx_status *status)
+static bool record_name(void *context, const struct alx_status *status)
 {
     struct seen *seen = context;
 
@@ -66,7 +66,7 @@ static bool see(void *context, const struct alx_status *status)
     return seen->count != seen->stop_after;
 }
 
-static void listing_goes_page_by_page_in_order(void **state)
+static void listing_is_paged_and_sorted(void **state)
 {
     struct fixture fixture = fixture_start(&(struct fake_options){0});
     struct alx_list_options options = {.sync_interval_ms = ALX_SYNC_DEFAULT};
@@ -81,7 +81,7 @@ static void listing_goes_page_by_page_in_order(void **state)
         (void)snprintf(path, sizeof(path), "/d/f%04u", (i * 7919) % 2500);
         fake_cluster_add_directory(fixture.cluster, path);
     }
-    assert_ok(alx_fs_list(fixture.fs, "/d", &options, see, seen, &err), err);
+    assert_ok(alx_fs_list(fixture.fs, "/d", &options, record_name, seen, &err), err);
     assert_int_equal(seen->count, 2500);
     for (unsigned i = 0; i < 2500; i++) {
         char name[16];
@@ -89,18 +89,18 @@ static void listing_goes_page_by_page_in_order(void **state)
         (void)snprintf(name, sizeof(name), "f%04u", i);
         assert_string_equal(seen->names[i], name);
     }
-    /* A part: after a name, and no more than so many. */
+    /* A partial listing: start after a name and limit the count. */
     seen->count = 0;
     options.start_after = "f1234";
     options.count_max = 1001;
-    assert_ok(alx_fs_list(fixture.fs, "/d", &options, see, seen, &err), err);
+    assert_ok(alx_fs_list(fixture.fs, "/d", &options, record_name, seen, &err), err);
     assert_int_equal(seen->count, 1001);
     assert_string_equal(seen->names[0], "f1235");
-    /* The visitor may have enough. */
+    /* The visitor can stop the listing. */
     seen->count = 0;
     seen->stop_after = 3;
     options = (struct alx_list_options){.sync_interval_ms = ALX_SYNC_DEFAULT};
-    assert_ok(alx_fs_list(fixture.fs, "/d", &options, see, seen, &err), err);
+    assert_ok(alx_fs_list(fixture.fs, "/d", &options, record_name, seen, &err), err);
     assert_int_equal(seen->count, 3);
     free(seen);
     fixture_stop(&fixture);
@@ -117,16 +117,17 @@ static void recursive_listing_has_parents_before_children(void **state)
     fake_cluster_add_directory(fixture.cluster, "/d");
     fake_cluster_add_directory(fixture.cluster, "/d/e");
     fake_cluster_add_file(fixture.cluster, "/d/e/f", 1, 1);
-    assert_ok(alx_fs_list(fixture.fs, "/d", &options, see, seen, &err), err);
+    assert_ok(alx_fs_list(fixture.fs, "/d", &options, record_name, seen, &err), err);
     assert_int_equal(seen->count, 2);
     assert_string_equal(seen->names[0], "e");
     assert_string_equal(seen->names[1], "f");
-    assert_int_equal(alx_fs_list(fixture.fs, "/no", &options, see, seen, &err), ALX_NOT_FOUND);
+    assert_int_equal(alx_fs_list(fixture.fs, "/no", &options, record_name, seen, &err),
+                     ALX_NOT_FOUND);
     free(seen);
     fixture_stop(&fixture);
 }
 
-static void changes_are_made(void **state)
+static void mutations_take_effect(void **state)
 {
     struct fixture fixture = fixture_start(&(struct fake_options){0});
     struct alx_mkdir_options mkdir = {.mode = 0750};
@@ -162,7 +163,7 @@ static void changes_are_made(void **state)
     fixture_stop(&fixture);
 }
 
-static void unavailable_master_is_asked_again(void **state)
+static void unavailable_master_is_retried(void **state)
 {
     struct fixture fixture = fixture_start(&(struct fake_options){0});
     struct alx_status *status = NULL;
@@ -175,7 +176,7 @@ static void unavailable_master_is_asked_again(void **state)
     fixture_stop(&fixture);
 }
 
-static void lost_answer_does_not_make_the_change_twice(void **state)
+static void retry_after_a_lost_reply_is_idempotent(void **state)
 {
     struct fixture fixture = fixture_start(&(struct fake_options){0});
     struct alx_mkdir_options mkdir = {0};
@@ -195,9 +196,9 @@ static void lost_answer_does_not_make_the_change_twice(void **state)
     fixture_stop(&fixture);
 }
 
-static void a_master_that_stays_away_ends_the_call_in_time(void **state)
+static void a_call_to_an_unavailable_master_times_out(void **state)
 {
-    /* So long that a master which is merely slow is not taken for one that is silent. */
+    /* Long enough that a slow master is not mistaken for an unresponsive one. */
     static const char *const extra[] = {"alluxio.user.rpc.retry.max.duration=4s", NULL};
     struct fixture fixture = fixture_start(&(struct fake_options){.extra = extra});
     struct alx_status *status = NULL;
@@ -211,7 +212,7 @@ static void a_master_that_stays_away_ends_the_call_in_time(void **state)
     atomic_store(&fixture.trouble->master_unavailable, 0);
     assert_ok(alx_fs_get_status(fixture.fs, "/", ALX_SYNC_DEFAULT, &status, &err), err);
     alx_status_free(status);
-    /* One that takes the call and says nothing. */
+    /* A master that accepts the call and never replies. */
     atomic_store(&fixture.trouble->master_stopped, true);
     atomic_store(&fixture.trouble->master_silent, 1);
     assert_int_equal(alx_fs_get_status(fixture.fs, "/", ALX_SYNC_DEFAULT, &status, &err),
@@ -219,11 +220,12 @@ static void a_master_that_stays_away_ends_the_call_in_time(void **state)
     fixture_stop(&fixture);
 }
 
-static void *answer_late(void *arg)
+static void *reply_late(void *arg)
 {
     struct timespec pause = {.tv_nsec = 10000000}, late = {.tv_sec = 6};
 
-    while (atomic_load(&fake_cluster_trouble(arg)->master_silent) > 0) { /* it has no call yet */
+    /* no call has arrived yet */
+    while (atomic_load(&fake_cluster_trouble(arg)->master_silent) > 0) {
         (void)nanosleep(&pause, NULL);
     }
     (void)nanosleep(&late, NULL);
@@ -231,8 +233,8 @@ static void *answer_late(void *arg)
     return NULL;
 }
 
-/* What takes long is not a server that is away. */
-static void a_master_at_work_is_waited_for(void **state)
+/* A slow call does not mean that the master is unavailable. */
+static void a_busy_master_is_waited_for(void **state)
 {
     static const char *const extra[] = {"alluxio.user.rpc.retry.max.duration=4s", NULL};
     struct fixture fixture = fixture_start(&(struct fake_options){.extra = extra});
@@ -244,7 +246,7 @@ static void a_master_at_work_is_waited_for(void **state)
     assert_ok(alx_fs_get_status(fixture.fs, "/", ALX_SYNC_DEFAULT, &status, &err), err);
     alx_status_free(status);
     atomic_store(&fixture.trouble->master_silent, 1);
-    assert_int_equal(pthread_create(&thread, NULL, answer_late, fixture.cluster), 0);
+    assert_int_equal(pthread_create(&thread, NULL, reply_late, fixture.cluster), 0);
     assert_ok(alx_fs_rename(fixture.fs, "/a", "/b", ALX_RENAME_NEW, &err), err);
     (void)pthread_join(thread, NULL);
     fixture_stop(&fixture);
@@ -325,7 +327,7 @@ static void cluster_defaults_are_taken_but_not_the_masters_own_paths(void **stat
     fixture_stop(&fixture);
 }
 
-static void metadata_cache_answers_and_forgets_what_this_client_changes(void **state)
+static void metadata_cache_is_invalidated_by_own_changes(void **state)
 {
     static const char *const extra[] = {"alluxio.user.metadata.cache.enabled=true", NULL};
     struct fixture fixture = fixture_start(&(struct fake_options){.extra = extra});
@@ -352,7 +354,7 @@ static void metadata_cache_answers_and_forgets_what_this_client_changes(void **s
     fixture_stop(&fixture);
 }
 
-static void *ask_often(void *arg)
+static void *get_status_repeatedly(void *arg)
 {
     struct fixture *fixture = arg;
 
@@ -366,7 +368,7 @@ static void *ask_often(void *arg)
     return NULL;
 }
 
-static void many_threads_may_ask_at_once(void **state)
+static void many_threads_may_call_at_once(void **state)
 {
     struct fixture fixture = fixture_start(&(struct fake_options){0});
     pthread_t threads[8];
@@ -374,7 +376,7 @@ static void many_threads_may_ask_at_once(void **state)
     (void)state;
     fake_cluster_add_file(fixture.cluster, "/a", 5, 1);
     for (unsigned i = 0; i < 8; i++) {
-        assert_int_equal(pthread_create(&threads[i], NULL, ask_often, &fixture), 0);
+        assert_int_equal(pthread_create(&threads[i], NULL, get_status_repeatedly, &fixture), 0);
     }
     for (unsigned i = 0; i < 8; i++) {
         (void)pthread_join(threads[i], NULL);
@@ -385,20 +387,20 @@ static void many_threads_may_ask_at_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(status_tells_what_the_master_says),
+        cmocka_unit_test(status_matches_the_masters_reply),
         cmocka_unit_test(missing_path_is_not_found),
-        cmocka_unit_test(listing_goes_page_by_page_in_order),
+        cmocka_unit_test(listing_is_paged_and_sorted),
         cmocka_unit_test(recursive_listing_has_parents_before_children),
-        cmocka_unit_test(changes_are_made),
-        cmocka_unit_test(unavailable_master_is_asked_again),
-        cmocka_unit_test(lost_answer_does_not_make_the_change_twice),
-        cmocka_unit_test(a_master_that_stays_away_ends_the_call_in_time),
-        cmocka_unit_test(a_master_at_work_is_waited_for),
+        cmocka_unit_test(mutations_take_effect),
+        cmocka_unit_test(unavailable_master_is_retried),
+        cmocka_unit_test(retry_after_a_lost_reply_is_idempotent),
+        cmocka_unit_test(a_call_to_an_unavailable_master_times_out),
+        cmocka_unit_test(a_busy_master_is_waited_for),
         cmocka_unit_test(an_interrupt_ends_a_wait),
         cmocka_unit_test(the_primary_is_found_among_several),
         cmocka_unit_test(cluster_defaults_are_taken_but_not_the_masters_own_paths),
-        cmocka_unit_test(metadata_cache_answers_and_forgets_what_this_client_changes),
-        cmocka_unit_test(many_threads_may_ask_at_once),
+        cmocka_unit_test(metadata_cache_is_invalidated_by_own_changes),
+        cmocka_unit_test(many_threads_may_call_at_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,10 +1,10 @@
-/* Reading a file that others change in the UFS meanwhile; and a change of our own that nobody hears of. */
+/* Reading a file that changes in the UFS meanwhile, and replacing a file when the reply is lost. */
 #include <errno.h>
 #include <stdatomic.h>
 
 #include "client_fixture.h"
 
-#define LENGTH 1100000u /* a shorter file is on its way when it has been opened */
+#define LENGTH 1100000u /* a shorter file would be prefetched at open */
 
 static struct fixture fixture;
 
@@ -13,12 +13,13 @@ static void rewrite(void)
     fake_cluster_rewrite(fixture.cluster, "/f", LENGTH, 2);
 }
 
-static void come_back(void)
+static void restore_in_ufs(void)
 {
     fake_cluster_change_ufs(fixture.cluster, "/f", LENGTH, 1);
 }
 
-/* Opens the file, which the UFS has lost when it is read. @meanwhile: before the master has looked. */
+/* Open the file, remove it from the UFS, then read it. @meanwhile runs before the master's metadata
+ * sync. */
 static enum alx_code read_lost(void (*meanwhile)(void), uint8_t data[LENGTH], struct alx_error *err)
 {
     struct alx_file *file = NULL;
@@ -33,8 +34,8 @@ static enum alx_code read_lost(void (*meanwhile)(void), uint8_t data[LENGTH], st
     return code;
 }
 
-/* Who replaces or moves a file does so in the UFS first. */
-static void what_the_ufs_lacks_for_a_moment_is_read(void **state)
+/* A replace or rename changes the UFS before the namespace. */
+static void a_file_briefly_missing_from_the_ufs_is_read(void **state)
 {
     uint8_t *data = malloc(LENGTH);
     struct alx_error err;
@@ -42,7 +43,7 @@ static void what_the_ufs_lacks_for_a_moment_is_read(void **state)
     (void)state;
     fixture = fixture_start(&(struct fake_options){.no_handle = true});
     fake_cluster_add_file(fixture.cluster, "/f", LENGTH, 1);
-    assert_ok(read_lost(come_back, data, &err), err);
+    assert_ok(read_lost(restore_in_ufs, data, &err), err);
     assert_pattern(data, LENGTH, 0, 1);
     assert_ok(read_lost(rewrite, data, &err), err);
     assert_pattern(data, LENGTH, 0, 2);
@@ -50,7 +51,7 @@ static void what_the_ufs_lacks_for_a_moment_is_read(void **state)
     fixture_stop(&fixture);
 }
 
-static void what_the_ufs_has_lost_is_told_as_that(void **state)
+static void a_file_deleted_from_the_ufs_fails_with_estale(void **state)
 {
     uint8_t *data = malloc(LENGTH);
     struct alx_error err;
@@ -65,8 +66,8 @@ static void what_the_ufs_has_lost_is_told_as_that(void **state)
     fixture_stop(&fixture);
 }
 
-/* He may have mapped it by its old length, and would see the new content cut off there. */
-static void what_others_have_replaced_by_a_longer_file_is_not_read_for_the_old(void **state)
+/* The reader may have mapped the old length, and would see the new version truncated. */
+static void a_file_replaced_by_a_longer_one_fails_with_estale(void **state)
 {
     uint8_t *data = malloc(LENGTH);
     struct alx_file *file = NULL;
@@ -88,8 +89,8 @@ static void what_others_have_replaced_by_a_longer_file_is_not_read_for_the_old(v
     fixture_stop(&fixture);
 }
 
-/* By the old status it lies in caches alone, where nobody has it any more. */
-static void what_was_persisted_since_is_read_from_the_ufs(void **state)
+/* According to the old status the file exists only in the cache, but no worker has it any more. */
+static void a_file_persisted_after_open_is_read_from_the_ufs(void **state)
 {
     struct alx_create_options create = {.write_type = ALX_WRITE_ASYNC_THROUGH};
     uint8_t *data = make_pattern(LENGTH, 1);
@@ -114,8 +115,8 @@ static void what_was_persisted_since_is_read_from_the_ufs(void **state)
     fixture_stop(&fixture);
 }
 
-/* The old content is gone by then: whoever clears the new one away takes the file with it. */
-static void a_content_that_took_its_place_unheard_stays(void **state)
+/* The old version is already gone, so cleaning up the new one would delete the file. */
+static void a_replacement_survives_cancel_after_a_lost_reply(void **state)
 {
     static const char *const extra[] = {"alluxio.user.rpc.retry.max.duration=2s", NULL};
     struct alx_create_options create = {.write_type = ALX_WRITE_MUST_CACHE};
@@ -143,11 +144,11 @@ static void a_content_that_took_its_place_unheard_stays(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_the_ufs_lacks_for_a_moment_is_read),
-        cmocka_unit_test(what_the_ufs_has_lost_is_told_as_that),
-        cmocka_unit_test(what_others_have_replaced_by_a_longer_file_is_not_read_for_the_old),
-        cmocka_unit_test(what_was_persisted_since_is_read_from_the_ufs),
-        cmocka_unit_test(a_content_that_took_its_place_unheard_stays),
+        cmocka_unit_test(a_file_briefly_missing_from_the_ufs_is_read),
+        cmocka_unit_test(a_file_deleted_from_the_ufs_fails_with_estale),
+        cmocka_unit_test(a_file_replaced_by_a_longer_one_fails_with_estale),
+        cmocka_unit_test(a_file_persisted_after_open_is_read_from_the_ufs),
+        cmocka_unit_test(a_replacement_survives_cancel_after_a_lost_reply),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -9,8 +9,8 @@
 #include "client/status/compact_status.h"
 #include "client/status/file_info.h"
 
-/* All that a master says of a file with one block on one worker. */
-struct said {
+/* A master's complete reply for a file with one block on one worker. */
+struct reply {
     Alluxio__Grpc__File__FileInfo info;
     Alluxio__Grpc__File__FileBlockInfo block, *blocks[2];
     Alluxio__Grpc__BlockInfo block_info;
@@ -20,53 +20,54 @@ struct said {
     char path[1024], ufs_path[1100], fingerprint[128];
 };
 
-static uint64_t next(uint64_t *seed)
+static uint64_t next_random(uint64_t *seed)
 {
     *seed = *seed * 6364136223846793005u + 1442695040888963407u;
     return *seed >> 33;
 }
 
-/* Few values of each field: so files are alike in all but one. */
-static char *one_of(uint64_t *seed, char *usual, char *opt_attrs)
+/* Each field has few values, so that many files differ in only one field. */
+static char *one_of(uint64_t *seed, char *usual, char *unusual)
 {
-    return next(seed) % 16 == 0 ? opt_attrs : usual;
+    return next_random(seed) % 16 == 0 ? unusual : usual;
 }
 
 static int64_t number(uint64_t *seed, int64_t usual)
 {
-    return next(seed) % 16 == 0 ? (int64_t)(next(seed) % 3) : usual;
+    return next_random(seed) % 16 == 0 ? (int64_t)(next_random(seed) % 3) : usual;
 }
 
-static void say(struct said *said, uint64_t *seed)
+static void make_reply(struct reply *reply, uint64_t *seed)
 {
-    Alluxio__Grpc__File__FileInfo *info = &said->info;
+    Alluxio__Grpc__File__FileInfo *info = &reply->info;
 
-    *said = (struct said){.info = ALLUXIO__GRPC__FILE__FILE_INFO__INIT,
-                          .block = ALLUXIO__GRPC__FILE__FILE_BLOCK_INFO__INIT,
-                          .block_info = ALLUXIO__GRPC__BLOCK_INFO__INIT,
-                          .location = ALLUXIO__GRPC__BLOCK_LOCATION__INIT,
-                          .address = ALLUXIO__GRPC__WORKER_NET_ADDRESS__INIT,
-                          .blocks = {&said->block, &said->block},
-                          .locations = {&said->location},
-                          .xattrs = {&said->xattr}};
-    (void)snprintf(said->path, sizeof(said->path), "/%s/%0*d", one_of(seed, "train", "t"),
-                   (int)(next(seed) % 12), (int)(next(seed) % 100));
-    (void)snprintf(said->ufs_path, sizeof(said->ufs_path), "s3://bucket%s", said->path);
-    (void)snprintf(said->fingerprint, sizeof(said->fingerprint), "TYPE|FILE HASH|%.*s%x.%x-%d ",
-                   (int)(next(seed) % 27), "00ffedcba9876543210-.--..0", (unsigned)next(seed),
-                   (unsigned)next(seed), (int)next(seed));
-    info->path = said->path;
-    info->name = one_of(seed, strrchr(said->path, '/') + 1, "other");
-    info->ufspath = one_of(seed, said->ufs_path, "");
-    info->ufsfingerprint = one_of(seed, said->fingerprint, "");
-    info->fileid = (int64_t)(next(seed) << 30);
+    *reply = (struct reply){.info = ALLUXIO__GRPC__FILE__FILE_INFO__INIT,
+                            .block = ALLUXIO__GRPC__FILE__FILE_BLOCK_INFO__INIT,
+                            .block_info = ALLUXIO__GRPC__BLOCK_INFO__INIT,
+                            .location = ALLUXIO__GRPC__BLOCK_LOCATION__INIT,
+                            .address = ALLUXIO__GRPC__WORKER_NET_ADDRESS__INIT,
+                            .blocks = {&reply->block, &reply->block},
+                            .locations = {&reply->location},
+                            .xattrs = {&reply->xattr}};
+    (void)snprintf(reply->path, sizeof(reply->path), "/%s/%0*d", one_of(seed, "train", "t"),
+                   (int)(next_random(seed) % 12), (int)(next_random(seed) % 100));
+    (void)snprintf(reply->ufs_path, sizeof(reply->ufs_path), "s3://bucket%s", reply->path);
+    (void)snprintf(reply->fingerprint, sizeof(reply->fingerprint), "TYPE|FILE HASH|%.*s%x.%x-%d ",
+                   (int)(next_random(seed) % 27), "00ffedcba9876543210-.--..0",
+                   (unsigned)next_random(seed), (unsigned)next_random(seed),
+                   (int)next_random(seed));
+    info->path = reply->path;
+    info->name = one_of(seed, strrchr(reply->path, '/') + 1, "other");
+    info->ufspath = one_of(seed, reply->ufs_path, "");
+    info->ufsfingerprint = one_of(seed, reply->fingerprint, "");
+    info->fileid = (int64_t)(next_random(seed) << 30);
     info->has_originid = info->has_grownid = info->has_changetimems = info->has_ttl = true;
     info->originid = number(seed, info->fileid);
     info->grownid = number(seed, info->fileid);
     info->displacedid = number(seed, 0);
-    info->length = (int64_t)next(seed);
+    info->length = (int64_t)next_random(seed);
     info->blocksizebytes = 1 + number(seed, 1 << 26);
-    info->lastmodificationtimems = ((int64_t)next(seed) - (1 << 30)) * 4000;
+    info->lastmodificationtimems = ((int64_t)next_random(seed) - (1 << 30)) * 4000;
     info->lastaccesstimems = number(seed, info->lastmodificationtimems);
     info->changetimems = number(seed, info->lastmodificationtimems);
     info->creationtimems = number(seed, info->lastmodificationtimems);
@@ -80,29 +81,29 @@ static void say(struct said *said, uint64_t *seed)
     info->replicationmin = (int32_t)number(seed, 0);
     info->owner = one_of(seed, "alice", "bob");
     info->group = one_of(seed, "staff", "wheel");
-    info->fileblockinfos = said->blocks;
+    info->fileblockinfos = reply->blocks;
     info->n_fileblockinfos = number(seed, 1) != 0;
-    info->xattr = said->xattrs;
+    info->xattr = reply->xattrs;
     info->n_xattr = number(seed, 1) != 0;
-    said->xattr.key = one_of(seed, "user.a", "user.b");
-    said->xattr.value = (ProtobufCBinaryData){2, (uint8_t *)one_of(seed, "v1", "v2")};
-    said->block.blockinfo = &said->block_info;
-    said->block_info.blockid = number(seed, info->fileid - 5);
-    said->block_info.length = number(seed, info->length);
-    said->block_info.locations = said->locations;
-    said->block_info.n_locations = number(seed, 1) != 0;
-    said->location.workerid = number(seed, 9);
-    said->location.tieralias = one_of(seed, "MEM", "SSD");
-    said->location.workeraddress = &said->address;
-    said->address.host = one_of(seed, "here", "there");
+    reply->xattr.key = one_of(seed, "user.a", "user.b");
+    reply->xattr.value = (ProtobufCBinaryData){2, (uint8_t *)one_of(seed, "v1", "v2")};
+    reply->block.blockinfo = &reply->block_info;
+    reply->block_info.blockid = number(seed, info->fileid - 5);
+    reply->block_info.length = number(seed, info->length);
+    reply->block_info.locations = reply->locations;
+    reply->block_info.n_locations = number(seed, 1) != 0;
+    reply->location.workerid = number(seed, 9);
+    reply->location.tieralias = one_of(seed, "MEM", "SSD");
+    reply->location.workeraddress = &reply->address;
+    reply->address.host = one_of(seed, "here", "there");
 }
 
-static struct alx_status *status_of(const struct said *said)
+static struct alx_status *status_of(const struct reply *reply)
 {
     struct alx_status *status = NULL;
     struct alx_error err;
 
-    assert_int_equal(file_info_to_status(&said->info, &status, &err), ALX_OK);
+    assert_int_equal(file_info_to_status(&reply->info, &status, &err), ALX_OK);
     return status;
 }
 
@@ -155,19 +156,19 @@ static void check_same(const struct alx_status *a, const struct alx_status *b)
 
 #define FILES 5000u
 
-/* Also when its model was displaced by others, and when it is made of what came from a brief. */
-static void a_compact_status_gives_back_what_it_was_made_of(void **state)
+/* This also holds after its model was evicted, and when an expanded status is compacted again. */
+static void a_compact_status_round_trips(void **state)
 {
     static struct alx_status *statuses[FILES];
     static struct compact_status *kept[FILES];
     struct status_models *status_models = status_models_new();
-    struct said said;
+    struct reply reply;
     uint64_t seed = 1;
 
     (void)state;
     for (unsigned i = 0; i < FILES; i++) {
-        say(&said, &seed);
-        statuses[i] = status_of(&said);
+        make_reply(&reply, &seed);
+        statuses[i] = status_of(&reply);
         kept[i] = compact_status_new(status_models, statuses[i]);
         assert_non_null(kept[i]);
     }
@@ -190,27 +191,27 @@ static void a_compact_status_gives_back_what_it_was_made_of(void **state)
     }
 }
 
-static void some_statuses_have_no_compact_status(void **state)
+static void some_statuses_cannot_be_compacted(void **state)
 {
     struct status_models *status_models = status_models_new();
     struct alx_status *status;
-    struct said said;
+    struct reply reply;
 
     (void)state;
     for (unsigned kind = 0; kind < 6; kind++) {
         struct compact_status *compact_status;
         uint64_t seed = 1;
 
-        say(&said, &seed);
-        said.info.completed = kind != 1;
-        said.info.folder = kind == 2;
-        said.info.link = kind == 3 ? "elsewhere" : NULL;
-        said.info.n_fileblockinfos = kind == 4 ? 2 : 1;
+        make_reply(&reply, &seed);
+        reply.info.completed = kind != 1;
+        reply.info.folder = kind == 2;
+        reply.info.link = kind == 3 ? "elsewhere" : NULL;
+        reply.info.n_fileblockinfos = kind == 4 ? 2 : 1;
         if (kind == 5) {
-            memset(said.path + strlen(said.path), 'x', 900);
-            said.info.name = "long";
+            memset(reply.path + strlen(reply.path), 'x', 900);
+            reply.info.name = "long";
         }
-        status = status_of(&said);
+        status = status_of(&reply);
         compact_status = compact_status_new(status_models, status);
         assert_int_equal(compact_status != NULL, kind == 0);
         compact_status_free(compact_status);
@@ -222,8 +223,8 @@ static void some_statuses_have_no_compact_status(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_compact_status_gives_back_what_it_was_made_of),
-        cmocka_unit_test(some_statuses_have_no_compact_status),
+        cmocka_unit_test(a_compact_status_round_trips),
+        cmocka_unit_test(some_statuses_cannot_be_compacted),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* The client's end of leases where the worker is not as it should be. What both ends do together is in the
- * end-to-end tests. */
+/* The cache handle client against a misbehaving worker. The end-to-end tests cover normal
+ * operation. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -33,8 +33,8 @@ static int listen_in(char *folder, struct sockaddr_un *address, int queue_length
     return server;
 }
 
-/* Nobody accepts, and no more fit into the queue. */
-static void a_worker_that_stands_still_is_not_waited_for(void **state)
+/* The worker does not accept connections, and its listen backlog is full. */
+static void a_hung_worker_is_not_waited_for(void **state)
 {
     struct sockaddr_un address;
     char folder[] = "/tmp/alx-lease-XXXXXX";
@@ -59,7 +59,7 @@ static void a_worker_that_stands_still_is_not_waited_for(void **state)
     assert_int_equal(rmdir(folder), 0);
 }
 
-static void answer(int fd, const struct cache_handle_request *request)
+static void send_reply(int fd, const struct cache_handle_request *request)
 {
     struct cache_handle_reply reply = {.magic = CACHE_HANDLE_MAGIC, .cache_handle_id = 7};
     struct alx_error err;
@@ -70,20 +70,20 @@ static void answer(int fd, const struct cache_handle_request *request)
         reply.fd_count = 1;
         file = open("/dev/null", O_RDONLY | O_CLOEXEC);
     }
-    /* Who only asked whether the worker lives may be gone. */
+    /* A client that only probed the worker may have disconnected. */
     (void)!cache_handle_send(fd, &reply, sizeof(reply), &file, reply.fd_count, &err);
     if (file >= 0) {
         (void)close(file);
     }
 }
 
-/* A worker that answers the first CACHE_HANDLE_CLOSE of its first connection only after an open on another one.
- * Returns how many opens came on the first. */
+/* Fake a worker that delays its reply to the first CACHE_HANDLE_CLOSE on the first connection until
+ * an open arrives on another one. Return the number of opens on the first connection. */
 static void *serve(void *context)
 {
     struct pollfd ends[ENDS_MAX] = {{.fd = *(int *)context, .events = POLLIN}};
     struct cache_handle_request late = {0};
-    bool answered = false;
+    bool replied = false;
     intptr_t opens = 0;
 
     for (nfds_t count = 1; poll(ends, count, -1) > 0;) {
@@ -107,11 +107,11 @@ static void *serve(void *context)
                 late = request;
                 continue;
             }
-            answer(ends[i].fd, &request);
-            if (request.op == CACHE_HANDLE_OPEN && late.op != 0 && !answered) {
-                (void)usleep(100000); /* whoever does not want to wait for it goes elsewhere */
-                answer(ends[1].fd, &late);
-                answered = true;
+            send_reply(ends[i].fd, &request);
+            if (request.op == CACHE_HANDLE_OPEN && late.op != 0 && !replied) {
+                (void)usleep(100000); /* time for waiting opens to pick another connection */
+                send_reply(ends[1].fd, &late);
+                replied = true;
             }
         }
         if (ends[0].revents != 0) {
@@ -147,8 +147,8 @@ static void *open_one(void *context)
     return (void *)(intptr_t)code;
 }
 
-/* One of the two waits for it on the first connection, and meanwhile the other is served on a second. */
-static void a_late_reply_to_a_close_holds_up_one_open_only(void **state)
+/* One open waits for the reply on the first connection. The other is served on a second one. */
+static void a_late_close_reply_delays_only_one_open(void **state)
 {
     struct sockaddr_un address;
     char folder[] = "/tmp/alx-lease-XXXXXX";
@@ -181,8 +181,8 @@ static void a_late_reply_to_a_close_holds_up_one_open_only(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_worker_that_stands_still_is_not_waited_for),
-        cmocka_unit_test(a_late_reply_to_a_close_holds_up_one_open_only),
+        cmocka_unit_test(a_hung_worker_is_not_waited_for),
+        cmocka_unit_test(a_late_close_reply_delays_only_one_open),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

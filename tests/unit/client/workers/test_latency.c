@@ -1,4 +1,4 @@
-/* How long a worker is waited for, and whom of several to ask. */
+/* Hedge delays, and the choice of a worker by latency. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 #define MS 1000000ull
 #define MOST (500 * MS)
 
-static void patience_follows_what_answers_usually_need(void **state)
+static void hedge_delay_follows_the_usual_latency(void **state)
 {
     struct latency latency = {0};
     uint64_t unknown = latency_hedge_delay_ns(&latency, MOST), quick;
@@ -21,7 +21,7 @@ static void patience_follows_what_answers_usually_need(void **state)
         latency_answered(&latency, MS, i * MS);
     }
     quick = latency_hedge_delay_ns(&latency, MOST);
-    assert_in_range(quick, 10 * MS, unknown - 1); /* not as short as its answers: see latency.c */
+    assert_in_range(quick, 10 * MS, unknown - 1); /* has a lower bound: see latency.c */
     for (unsigned i = 0; i < 100; i++) {
         latency_answered(&latency, (i % 2 == 0 ? 50 : 150) * MS, (100 + i) * MS);
     }
@@ -30,7 +30,7 @@ static void patience_follows_what_answers_usually_need(void **state)
     assert_int_equal(latency_hedge_delay_ns(&latency, MOST), MOST);
 }
 
-static void who_is_slow_or_busy_costs_more_until_that_is_long_ago(void **state)
+static void slow_or_busy_workers_cost_more_until_samples_expire(void **state)
 {
     struct latency slow = {0}, quick = {0};
 
@@ -44,22 +44,22 @@ static void who_is_slow_or_busy_costs_more_until_that_is_long_ago(void **state)
                      latency_cost_ns(&slow, 0, 100000 * MS));
 }
 
-static void only_a_share_of_the_questions_is_asked_twice(void **state)
+static void only_a_share_of_the_requests_is_hedged(void **state)
 {
     struct latency_credit credit = {0};
-    unsigned twice = 0;
+    unsigned hedged = 0;
 
     (void)state;
     while (latency_credit_take(&credit, 1)) {
-        twice++;
+        hedged++;
     }
-    assert_int_equal(twice, LATENCY_SPARE);
+    assert_int_equal(hedged, LATENCY_SPARE);
     for (unsigned i = 0; i < 1000; i++) {
         latency_credit_earn(&credit);
-        twice += latency_credit_take(&credit, 1);
+        hedged += latency_credit_take(&credit, 1);
     }
-    assert_int_equal(twice, LATENCY_SPARE + 1000 / LATENCY_SHARE);
-    /* Who waits may be the one that would have asked. */
+    assert_int_equal(hedged, LATENCY_SPARE + 1000 / LATENCY_SHARE);
+    /* Time also earns credit, since the waiting reader may be the only source of requests. */
     assert_false(latency_credit_take(&credit, LATENCY_AGAIN_NS));
     assert_true(latency_credit_take(&credit, LATENCY_AGAIN_NS + 1));
     assert_false(latency_credit_take(&credit, LATENCY_AGAIN_NS + 1));
@@ -68,9 +68,9 @@ static void only_a_share_of_the_questions_is_asked_twice(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(patience_follows_what_answers_usually_need),
-        cmocka_unit_test(who_is_slow_or_busy_costs_more_until_that_is_long_ago),
-        cmocka_unit_test(only_a_share_of_the_questions_is_asked_twice),
+        cmocka_unit_test(hedge_delay_follows_the_usual_latency),
+        cmocka_unit_test(slow_or_busy_workers_cost_more_until_samples_expire),
+        cmocka_unit_test(only_a_share_of_the_requests_is_hedged),
     };
 
     return cmocka_run_group_tests_name("pace", tests, NULL, NULL);

@@ -17,7 +17,7 @@ static const struct worker_choice three[] = {
     {.host = "c", .port = 1, .capacity_bytes = 20 * GIB, .used_bytes = 1 * GIB, .nearness = 1},
 };
 
-static void names_of_classes_are_understood(void **state)
+static void all_policy_class_names_are_parsed(void **state)
 {
     const struct conf_property *row =
         conf_property_find(CONF_ALLUXIO_USER_BLOCK_WRITE_LOCATION_POLICY_CLASS);
@@ -33,93 +33,93 @@ static void names_of_classes_are_understood(void **state)
 static void local_first_takes_the_nearest_that_is_large_enough(void **state)
 {
     struct worker_choice choices[3] = {three[0], three[1], three[2]};
-    struct worker_query ask = {.need_bytes = GIB};
+    struct worker_query query = {.need_bytes = GIB};
 
     (void)state;
-    assert_int_equal(worker_policy_pick(WORKER_POLICY_LOCAL_FIRST, choices, 3, &ask), 1);
-    ask.need_bytes = 15 * GIB; /* the capacity counts, not what is free */
-    assert_int_equal(worker_policy_pick(WORKER_POLICY_LOCAL_FIRST, choices, 3, &ask), 2);
-    ask.need_bytes = 30 * GIB;
-    assert_int_equal(worker_policy_pick(WORKER_POLICY_LOCAL_FIRST, choices, 3, &ask), -1);
-    ask.need_bytes = GIB;
+    assert_int_equal(worker_policy_pick(WORKER_POLICY_LOCAL_FIRST, choices, 3, &query), 1);
+    query.need_bytes = 15 * GIB; /* capacity counts, not free space */
+    assert_int_equal(worker_policy_pick(WORKER_POLICY_LOCAL_FIRST, choices, 3, &query), 2);
+    query.need_bytes = 30 * GIB;
+    assert_int_equal(worker_policy_pick(WORKER_POLICY_LOCAL_FIRST, choices, 3, &query), -1);
+    query.need_bytes = GIB;
     choices[1].excluded = true;
-    assert_int_equal(worker_policy_pick(WORKER_POLICY_LOCAL_FIRST, choices, 3, &ask), 2);
-    assert_int_equal(worker_policy_pick(WORKER_POLICY_LOCAL_FIRST, choices, 0, &ask), -1);
+    assert_int_equal(worker_policy_pick(WORKER_POLICY_LOCAL_FIRST, choices, 3, &query), 2);
+    assert_int_equal(worker_policy_pick(WORKER_POLICY_LOCAL_FIRST, choices, 0, &query), -1);
 }
 
-static void avoiding_eviction_looks_further_before_it_evicts(void **state)
+static void avoid_eviction_prefers_a_worker_with_free_space(void **state)
 {
     struct worker_choice choices[3] = {three[0], three[1], three[2]};
-    struct worker_query ask = {.need_bytes = 2 * GIB};
+    struct worker_query query = {.need_bytes = 2 * GIB};
 
     (void)state;
     choices[1].used_bytes = 9 * GIB;
-    assert_int_equal(worker_policy_pick(WORKER_POLICY_LOCAL_FIRST_AVOID_EVICTION, choices, 3, &ask),
-                     2);
-    ask.reserved_bytes = 18 * GIB; /* nowhere: as local first */
-    assert_int_equal(worker_policy_pick(WORKER_POLICY_LOCAL_FIRST_AVOID_EVICTION, choices, 3, &ask),
-                     1);
+    assert_int_equal(
+        worker_policy_pick(WORKER_POLICY_LOCAL_FIRST_AVOID_EVICTION, choices, 3, &query), 2);
+    query.reserved_bytes = 18 * GIB; /* no worker has space: behaves like local first */
+    assert_int_equal(
+        worker_policy_pick(WORKER_POLICY_LOCAL_FIRST_AVOID_EVICTION, choices, 3, &query), 1);
 }
 
 static void most_available_has_the_most_free_bytes(void **state)
 {
-    struct worker_query ask = {.need_bytes = GIB};
+    struct worker_query query = {.need_bytes = GIB};
 
     (void)state;
-    assert_int_equal(worker_policy_pick(WORKER_POLICY_MOST_AVAILABLE, three, 3, &ask), 2);
+    assert_int_equal(worker_policy_pick(WORKER_POLICY_MOST_AVAILABLE, three, 3, &query), 2);
 }
 
-static void round_robin_takes_turns_and_skips(void **state)
+static void round_robin_cycles_and_skips_excluded_workers(void **state)
 {
     struct worker_choice choices[3] = {three[0], three[1], three[2]};
-    struct worker_query ask = {.turn = 0};
+    struct worker_query query = {.turn = 0};
 
     (void)state;
     for (unsigned i = 0; i < 6; i++) {
-        ask.turn = i;
-        assert_int_equal(worker_policy_pick(WORKER_POLICY_ROUND_ROBIN, choices, 3, &ask), i % 3);
+        query.turn = i;
+        assert_int_equal(worker_policy_pick(WORKER_POLICY_ROUND_ROBIN, choices, 3, &query), i % 3);
     }
     choices[1].excluded = true;
-    ask.turn = 1;
-    assert_int_equal(worker_policy_pick(WORKER_POLICY_ROUND_ROBIN, choices, 3, &ask), 2);
+    query.turn = 1;
+    assert_int_equal(worker_policy_pick(WORKER_POLICY_ROUND_ROBIN, choices, 3, &query), 2);
     choices[0].excluded = true;
     choices[1].excluded = false;
-    ask.taken_max = 1;
-    for (ask.turn = 0; ask.turn < 3; ask.turn++) {
-        assert_int_equal(worker_policy_pick(WORKER_POLICY_ROUND_ROBIN, choices, 3, &ask), 1);
+    query.taken_max = 1;
+    for (query.turn = 0; query.turn < 3; query.turn++) {
+        assert_int_equal(worker_policy_pick(WORKER_POLICY_ROUND_ROBIN, choices, 3, &query), 1);
     }
 }
 
 static void specific_host_is_that_host_or_none(void **state)
 {
-    struct worker_query ask = {.specific_host = "c"};
+    struct worker_query query = {.specific_host = "c"};
 
     (void)state;
-    assert_int_equal(worker_policy_pick(WORKER_POLICY_SPECIFIC_HOST, three, 3, &ask), 2);
-    ask.specific_host = "d";
-    assert_int_equal(worker_policy_pick(WORKER_POLICY_SPECIFIC_HOST, three, 3, &ask), -1);
-    ask.specific_host = NULL;
-    assert_int_equal(worker_policy_pick(WORKER_POLICY_SPECIFIC_HOST, three, 3, &ask), -1);
+    assert_int_equal(worker_policy_pick(WORKER_POLICY_SPECIFIC_HOST, three, 3, &query), 2);
+    query.specific_host = "d";
+    assert_int_equal(worker_policy_pick(WORKER_POLICY_SPECIFIC_HOST, three, 3, &query), -1);
+    query.specific_host = NULL;
+    assert_int_equal(worker_policy_pick(WORKER_POLICY_SPECIFIC_HOST, three, 3, &query), -1);
 }
 
-/* All clients agree, every worker gets its part, and a worker that leaves moves only its own. */
-static void hash_agrees_spreads_and_moves_little(void **state)
+/* All clients agree, the load is even, and removing a worker moves only its own blocks. */
+static void hashing_is_deterministic_even_and_consistent(void **state)
 {
     unsigned counts[3] = {0};
 
     (void)state;
     for (uint64_t block = 0; block < 3000; block++) {
         struct worker_choice choices[3] = {three[0], three[1], three[2]};
-        struct worker_query ask = {.block_id = block << 24, .turn = block};
-        int first = worker_policy_pick(WORKER_POLICY_DETERMINISTIC_HASH, choices, 3, &ask);
+        struct worker_query query = {.block_id = block << 24, .turn = block};
+        int first = worker_policy_pick(WORKER_POLICY_DETERMINISTIC_HASH, choices, 3, &query);
         int without;
 
-        ask.turn = block + 17; /* another client's */
-        assert_int_equal(worker_policy_pick(WORKER_POLICY_DETERMINISTIC_HASH, choices, 3, &ask),
+        query.turn = block + 17; /* as on another client */
+        assert_int_equal(worker_policy_pick(WORKER_POLICY_DETERMINISTIC_HASH, choices, 3, &query),
                          first);
         counts[first]++;
         choices[0].excluded = true;
-        without = worker_policy_pick(WORKER_POLICY_DETERMINISTIC_HASH, choices, 3, &ask);
+        without = worker_policy_pick(WORKER_POLICY_DETERMINISTIC_HASH, choices, 3, &query);
         assert_int_not_equal(without, 0);
         if (first != 0) {
             assert_int_equal(without, first);
@@ -136,19 +136,20 @@ static void shards_are_the_candidates_of_a_block(void **state)
 
     (void)state;
     for (uint64_t turn = 0; turn < 100; turn++) {
-        struct worker_query ask = {.block_id = 5, .shards = 2, .turn = turn};
+        struct worker_query query = {.block_id = 5, .shards = 2, .turn = turn};
 
-        seen |= 1u << worker_policy_pick(WORKER_POLICY_DETERMINISTIC_HASH, three, 3, &ask);
+        seen |= 1u << worker_policy_pick(WORKER_POLICY_DETERMINISTIC_HASH, three, 3, &query);
     }
     assert_int_equal(__builtin_popcount(seen), 2);
     for (uint64_t turn = 0; turn < 100; turn++) { /* more shards than workers */
-        struct worker_query ask = {.block_id = 5, .shards = 9, .turn = turn};
+        struct worker_query query = {.block_id = 5, .shards = 9, .turn = turn};
 
-        assert_in_range(worker_policy_pick(WORKER_POLICY_DETERMINISTIC_HASH, three, 3, &ask), 0, 2);
+        assert_in_range(worker_policy_pick(WORKER_POLICY_DETERMINISTIC_HASH, three, 3, &query), 0,
+                        2);
     }
 }
 
-static void capacity_weighs(void **state)
+static void capacity_policies_weight_by_capacity(void **state)
 {
     static const enum worker_policy policies[] = {WORKER_POLICY_CAPACITY_HASH,
                                                   WORKER_POLICY_CAPACITY_RANDOM};
@@ -158,9 +159,9 @@ static void capacity_weighs(void **state)
         unsigned counts[3] = {0};
 
         for (uint64_t block = 0; block < 4000; block++) {
-            struct worker_query ask = {.block_id = block << 24, .salt = 99};
+            struct worker_query query = {.block_id = block << 24, .salt = 99};
 
-            counts[worker_policy_pick(policies[i], three, 3, &ask)]++;
+            counts[worker_policy_pick(policies[i], three, 3, &query)]++;
         }
         assert_in_range(counts[0], 850, 1150);
         assert_in_range(counts[2], 1800, 2200);
@@ -170,15 +171,15 @@ static void capacity_weighs(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(names_of_classes_are_understood),
+        cmocka_unit_test(all_policy_class_names_are_parsed),
         cmocka_unit_test(local_first_takes_the_nearest_that_is_large_enough),
-        cmocka_unit_test(avoiding_eviction_looks_further_before_it_evicts),
+        cmocka_unit_test(avoid_eviction_prefers_a_worker_with_free_space),
         cmocka_unit_test(most_available_has_the_most_free_bytes),
-        cmocka_unit_test(round_robin_takes_turns_and_skips),
+        cmocka_unit_test(round_robin_cycles_and_skips_excluded_workers),
         cmocka_unit_test(specific_host_is_that_host_or_none),
-        cmocka_unit_test(hash_agrees_spreads_and_moves_little),
+        cmocka_unit_test(hashing_is_deterministic_even_and_consistent),
         cmocka_unit_test(shards_are_the_candidates_of_a_block),
-        cmocka_unit_test(capacity_weighs),
+        cmocka_unit_test(capacity_policies_weight_by_capacity),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* The workers that a client knows: who is asked, and what is held against whom. */
+/* The client's worker list: selection and failure tracking. */
 #include <errno.h>
 #include <pthread.h>
 #include <sched.h>
@@ -17,14 +17,14 @@ static enum alx_code pick(struct fixture *fixture, const struct deadline *deadli
                           const struct worker *except, struct worker **out_worker,
                           struct alx_error *err)
 {
-    const struct worker_query ask = {.except = except};
+    const struct worker_query query = {.except = except};
 
-    return workers_pick(fixture->fs->workers, deadline, WORKER_POLICY_LOCAL_FIRST, &ask, out_worker,
-                        err);
+    return workers_pick(fixture->fs->workers, deadline, WORKER_POLICY_LOCAL_FIRST, &query,
+                        out_worker, err);
 }
 
-/* A read that is slow looks for another worker. That there is none says nothing of the one it has. */
-static void a_worker_without_another_one_is_not_away(void **state)
+/* A slow read looks for a second worker. Finding none does not make the first one unavailable. */
+static void a_lone_worker_is_not_marked_unavailable(void **state)
 {
     static const char *const extra[] = {"alluxd.user.worker.retry.max.duration=1ms", NULL};
     const struct alx_error refused = {.code = ALX_UNAVAILABLE, .posix = ECONNREFUSED};
@@ -41,7 +41,7 @@ static void a_worker_without_another_one_is_not_away(void **state)
     fixture = fixture_start(&options);
     assert_ok(fs_begin(fixture.fs, &deadline, &err), err);
     assert_ok(pick(&fixture, &deadline, NULL, &worker, &err), err);
-    workers_failed(fixture.fs->workers, worker, &full); /* it has answered, and is avoided */
+    workers_failed(fixture.fs->workers, worker, &full); /* it replied, but is now avoided */
     assert_int_equal(pick(&fixture, &deadline, worker, &none, &err), ALX_UNAVAILABLE);
     assert_null(none);
     (void)nanosleep(&pause, NULL);
@@ -53,7 +53,7 @@ static void a_worker_without_another_one_is_not_away(void **state)
 static void a_full_worker_is_better_than_one_that_failed(void **state)
 {
     const struct alx_error refused = {.code = ALX_UNAVAILABLE, .posix = ECONNREFUSED};
-    const struct worker_query ask = {.need_bytes = 1};
+    const struct worker_query query = {.need_bytes = 1};
     struct fake_options options = {.no_handle = true, .second_worker = true};
     struct fixture fixture = fixture_start(&options);
     struct worker *full, *failed, *worker;
@@ -66,8 +66,8 @@ static void a_full_worker_is_better_than_one_that_failed(void **state)
     assert_ok(pick(&fixture, &deadline, full, &failed, &err), err);
     assert_true(workers_full(fixture.fs->workers, full, 1));
     workers_failed(fixture.fs->workers, failed, &refused);
-    for (unsigned i = 0; i < 20; i++) { /* by chance it would be the right one now and then */
-        assert_ok(workers_pick(fixture.fs->workers, &deadline, WORKER_POLICY_LOCAL_FIRST, &ask,
+    for (unsigned i = 0; i < 20; i++) { /* a random pick would sometimes be right */
+        assert_ok(workers_pick(fixture.fs->workers, &deadline, WORKER_POLICY_LOCAL_FIRST, &query,
                                &worker, &err),
                   err);
         assert_ptr_equal(worker, full);
@@ -94,8 +94,8 @@ static void *wait_for_list(void *context)
     return NULL;
 }
 
-/* One asks the master for all. The others do not share his patience. */
-static void who_has_little_time_does_not_wait_for_somebody_elses_question(void **state)
+/* One thread fetches the worker list for all. The others keep their own deadlines. */
+static void waiting_for_a_shared_request_honours_the_deadline(void **state)
 {
     struct fixture fixture = fixture_start(&remote);
     struct worker *worker;
@@ -117,10 +117,10 @@ static void who_has_little_time_does_not_wait_for_somebody_elses_question(void *
     fixture_stop(&fixture);
 }
 
-/* --- Reading from them --- */
+/* --- Reading from workers --- */
 
-/* Who waits for one that says nothing gets another one, though the client asked twice often enough before. */
-static void a_silent_worker_is_outrun_when_no_credit_is_left(void **state)
+/* A read from an unresponsive worker is hedged even if the hedge credit is used up. */
+static void an_unresponsive_worker_is_hedged_without_credit(void **state)
 {
     static const char *const extra[] = {"alluxio.user.network.streaming.keepalive.time=1h",
                                         "alluxio.user.block.read.retry.max.duration=1h", NULL};
@@ -140,14 +140,14 @@ static void a_silent_worker_is_outrun_when_no_credit_is_left(void **state)
     assert_ok(alx_file_pread(file, data, sizeof(data), 0, &got, &err), err);
     assert_int_equal(got, sizeof(data));
     assert_pattern(data, got, 0, 3);
-    /* A worker checks the version of what it caches alone. */
+    /* A worker checks the version only of data that it caches. */
     assert_int_equal(fake_cluster_counts(fixture.cluster).reads_uncached, 0);
     assert_ok(alx_file_close(file, &err), err);
     fixture_stop(&fixture);
 }
 
-/* A worker that is merely slow for once had better not cost a load from the store, and room for a second copy. */
-static void the_only_copy_is_waited_for_longer(void **state)
+/* One slow reply should not cost a load from the UFS and space for a second replica. */
+static void the_only_replica_is_waited_for_longer(void **state)
 {
     struct fake_options options = {.no_handle = true, .second_worker = true, .one_copy = true};
     struct fixture fixture = fixture_start(&options);
@@ -164,7 +164,7 @@ static void the_only_copy_is_waited_for_longer(void **state)
     atomic_store(&fixture.trouble->reads_silent, 1);
     began_ms = clock_mono_ms(clock_real());
     assert_ok(alx_file_pread(file, data, sizeof(data), 0, &got, &err), err);
-    assert_true(clock_mono_ms(clock_real()) - began_ms >= 450); /* of two copies: 200 */
+    assert_true(clock_mono_ms(clock_real()) - began_ms >= 450); /* 200 with two replicas */
     assert_pattern(data, got, 0, 3);
     assert_ok(alx_file_close(file, &err), err);
     fixture_stop(&fixture);
@@ -184,7 +184,8 @@ static bool log_has(const char *path, const char *text)
     return found;
 }
 
-/* It is waited for in parts, to look for another worker between them. None of them is as long as the whole. */
+/* The read waits in slices, looking for another worker in between. The threshold applies to the
+ * total time. */
 static void a_slow_read_is_logged(void **state)
 {
     static const char *const extra[] = {"alluxio.user.logging.threshold=300ms",
@@ -204,7 +205,7 @@ static void a_slow_read_is_logged(void **state)
     assert_ok(alx_file_open(fixture.fs, "/f", NULL, ALX_READ_NO_CACHE, &file, &err), err);
     atomic_store(&fixture.trouble->reads_silent, 1000);
     for (unsigned i = 0; !log_has(path, "event=slow_reply call=ReadBlock"); i++) {
-        assert_in_range(i, 0, 100); /* a busy machine may take the time for something else */
+        assert_in_range(i, 0, 100); /* a busy machine may spend the time elsewhere */
         assert_int_equal(alx_file_pread(file, data, sizeof(data), 0, &got, &err),
                          ALX_DEADLINE_EXCEEDED);
     }
@@ -215,11 +216,11 @@ static void a_slow_read_is_logged(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_worker_without_another_one_is_not_away),
+        cmocka_unit_test(a_lone_worker_is_not_marked_unavailable),
         cmocka_unit_test(a_full_worker_is_better_than_one_that_failed),
-        cmocka_unit_test(who_has_little_time_does_not_wait_for_somebody_elses_question),
-        cmocka_unit_test(a_silent_worker_is_outrun_when_no_credit_is_left),
-        cmocka_unit_test(the_only_copy_is_waited_for_longer),
+        cmocka_unit_test(waiting_for_a_shared_request_honours_the_deadline),
+        cmocka_unit_test(an_unresponsive_worker_is_hedged_without_credit),
+        cmocka_unit_test(the_only_replica_is_waited_for_longer),
         cmocka_unit_test(a_slow_read_is_logged),
     };
 

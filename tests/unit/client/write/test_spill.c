@@ -1,4 +1,4 @@
-/* Files that are written anywhere where no worker runs on this host: on its disk, up to a length. */
+/* Random writes on a host without a worker: files are staged on local disk, up to a size limit. */
 #include <errno.h>
 #include <stdatomic.h>
 
@@ -47,7 +47,7 @@ static void check_closed(struct alx_file *file, const char *path, const uint8_t 
     free(got);
 }
 
-static void they_are_read_back_and_cut(void **state)
+static void staged_files_can_be_read_back_and_truncated(void **state)
 {
     uint8_t *want = make_pattern(MIB + 100, 1), seen[4];
     size_t got;
@@ -59,7 +59,8 @@ static void they_are_read_back_and_cut(void **state)
         struct alx_file *file = create("/f", types[i]);
 
         assert_true(alx_file_fd(file) >= 0);
-        assert_false(alx_file_has_cache_handle(file)); /* else the kernel would write without end */
+        /* passthrough writes would bypass the limit */
+        assert_false(alx_file_has_cache_handle(file));
         write_at(file, want + 100, MIB, 100);
         write_at(file, want, 100, 0);
         assert_ok(alx_file_pread(file, seen, 4, 98, &got, &err), err);
@@ -73,7 +74,7 @@ static void they_are_read_back_and_cut(void **state)
     fixture_stop(&fixture);
 }
 
-static void a_worker_that_has_just_started_is_named_all_the_same(void **state)
+static void a_worker_that_has_just_started_can_be_written_to(void **state)
 {
     const struct fake_options local = {.block_bytes = MIB}, *const both[] = {&remote, &local};
 
@@ -90,7 +91,7 @@ static void a_worker_that_has_just_started_is_named_all_the_same(void **state)
     }
 }
 
-static void longer_ones_are_sent_in_order(void **state)
+static void files_over_the_limit_are_streamed_sequentially(void **state)
 {
     uint8_t *want = make_pattern(LONG, 2);
     struct alx_error err;
@@ -101,7 +102,7 @@ static void longer_ones_are_sent_in_order(void **state)
         struct alx_file *file = create("/f", types[i]);
 
         write_at(file, want, MIB, 0);
-        /* Nobody could send it on from there. */
+        /* A file extended past the limit could not be spilled. */
         assert_int_equal(alx_file_set_length(file, LONG, &err), ALX_RESOURCE_EXHAUSTED);
         assert_non_null(strstr(err.message, "alluxd.user.file.private.size"));
         write_at(file, want + MIB, MIB, MIB);
@@ -125,8 +126,8 @@ static struct alx_file *open_old(const char *path)
     return old;
 }
 
-/* A file with holes, and one that goes on from an older content. */
-static void only_what_is_new_is_sent(void **state)
+/* Covers a sparse file, and files that continue an older version. */
+static void only_new_data_is_sent(void **state)
 {
     const uint64_t length = MIB + 100;
     uint8_t *want = calloc(1, length + 9000), *seen = malloc(length + 9000);
@@ -147,7 +148,7 @@ static void only_what_is_new_is_sent(void **state)
 
     file = create("/g", ALX_WRITE_MUST_CACHE);
     assert_true(alx_file_continue(file, open_old("/f")));
-    write_at(file, "abc", 3, 4095); /* the rest of two pages comes along */
+    write_at(file, "abc", 3, 4095); /* both touched pages are sent whole */
     memcpy(want + 4095, "abc", 3);
     write_at(file, "end", 3, length);
     memcpy(want + length, "end", 3);
@@ -157,7 +158,7 @@ static void only_what_is_new_is_sent(void **state)
     check_closed(file, "/g", want, length + 3);
     assert_in_range(atomic_exchange(sent, 0), 6, 3 * 4096);
 
-    /* What was cut off is not to come back. */
+    /* Truncated data must not reappear. */
     file = create("/h", ALX_WRITE_MUST_CACHE);
     assert_true(alx_file_continue(file, open_old("/g")));
     assert_ok(alx_file_set_length(file, 700001, &err), err);
@@ -166,7 +167,7 @@ static void only_what_is_new_is_sent(void **state)
     check_closed(file, "/h", want, length + 9000);
     assert_int_equal(atomic_exchange(sent, 0), 0);
 
-    /* The store gets all of it. */
+    /* The UFS gets the whole file. */
     file = create("/i", ALX_WRITE_CACHE_THROUGH);
     assert_true(alx_file_continue(file, open_old("/h")));
     write_at(file, "last", 4, 5);
@@ -177,8 +178,8 @@ static void only_what_is_new_is_sent(void **state)
     fixture_stop(&fixture);
 }
 
-/* The cache has no room for it when it is closed. */
-static void what_a_full_cache_does_not_take_goes_through(void **state)
+/* The cache is full when the file is closed. */
+static void a_full_cache_falls_back_to_write_through(void **state)
 {
     uint8_t *want = make_pattern(MIB, 3);
     struct alx_file *file;
@@ -201,8 +202,8 @@ static void what_a_full_cache_does_not_take_goes_through(void **state)
     fixture_stop(&fixture);
 }
 
-/* As when the zeros of an old content are copied. */
-static void what_is_left_out_is_sent_as_zeros(void **state)
+/* This happens when the zeros of an old version are copied. */
+static void gaps_are_sent_as_zeros(void **state)
 {
     uint8_t *want = make_pattern(LONG, 4);
     struct alx_error err;
@@ -214,7 +215,7 @@ static void what_is_left_out_is_sent_as_zeros(void **state)
         struct alx_file *file = create("/f", types[i]);
 
         write_at(file, want, MIB, 0);
-        /* The cache, or the store, would be full of them. */
+        /* A huge gap would fill the cache or the UFS with zeros. */
         assert_int_equal(alx_file_pwrite(file, want, 1, 99 * MIB, &err), ALX_RESOURCE_EXHAUSTED);
         assert_int_equal(alx_file_length(file), MIB);
         write_at(file, want + 2 * MIB + 7, MIB + 92, 2 * MIB + 7);
@@ -240,10 +241,10 @@ static void check_read(const char *path, const uint8_t *want, uint64_t length)
     free(got);
 }
 
-/* The master has numbered the blocks of the first try, and goes on from there. */
-static void a_second_try_to_send_them_has_no_wrong_blocks(void **state)
+/* The master has allocated block ids for the first attempt, and continues after them. */
+static void a_retried_spill_leaves_no_wrong_blocks(void **state)
 {
-    /* More than lies between us and a worker: so its refusal is heard. */
+    /* Larger than the buffers between client and worker, so the write sees the worker's error. */
     static const char *const more[] = {"alluxd.user.file.private.size=20MB", NULL};
     const uint64_t disk = 20 * MIB, length = disk + 99;
     uint8_t *want = make_pattern(length, 5);
@@ -269,7 +270,7 @@ static void a_second_try_to_send_them_has_no_wrong_blocks(void **state)
     assert_int_equal(alx_file_pwrite(file, want, 1, disk, &err), ALX_RESOURCE_EXHAUSTED);
     assert_int_equal(alx_file_close(file, &err), ALX_RESOURCE_EXHAUSTED);
 
-    /* This one goes to the UFS when no worker has room. */
+    /* ASYNC_THROUGH falls back to the UFS when all workers are full. */
     file = create("/later", ALX_WRITE_ASYNC_THROUGH);
     write_at(file, want, disk, 0);
     atomic_store(&fixture.trouble->worker_full, true);
@@ -279,7 +280,7 @@ static void a_second_try_to_send_them_has_no_wrong_blocks(void **state)
     fixture_stop(&fixture);
 }
 
-static void removed_ones_stay_as_they_are(void **state)
+static void deleted_files_are_not_spilled(void **state)
 {
     uint8_t *want = make_pattern(2 * MIB, 6), seen[4];
     struct alx_file *file;
@@ -300,7 +301,7 @@ static void removed_ones_stay_as_they_are(void **state)
     fixture_stop(&fixture);
 }
 
-static void some_of_the_disk_stays_free(void **state)
+static void the_disk_reserve_is_honoured(void **state)
 {
     static const char *const all[] = {"alluxd.user.file.private.reserve=1000PB", NULL};
     struct alx_file *file;
@@ -315,7 +316,7 @@ static void some_of_the_disk_stays_free(void **state)
     fixture_stop(&fixture);
 }
 
-static void without_a_disk_they_are_written_in_order(void **state)
+static void without_a_disk_writes_must_be_sequential(void **state)
 {
     static const char *const nowhere[] = {"alluxio.tmp.dirs=/proc/none", NULL};
     static const char *const none[] = {"alluxd.user.file.private.size=0", NULL};
@@ -337,16 +338,16 @@ static void without_a_disk_they_are_written_in_order(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(they_are_read_back_and_cut),
-        cmocka_unit_test(a_worker_that_has_just_started_is_named_all_the_same),
-        cmocka_unit_test(longer_ones_are_sent_in_order),
-        cmocka_unit_test(only_what_is_new_is_sent),
-        cmocka_unit_test(what_a_full_cache_does_not_take_goes_through),
-        cmocka_unit_test(what_is_left_out_is_sent_as_zeros),
-        cmocka_unit_test(a_second_try_to_send_them_has_no_wrong_blocks),
-        cmocka_unit_test(removed_ones_stay_as_they_are),
-        cmocka_unit_test(some_of_the_disk_stays_free),
-        cmocka_unit_test(without_a_disk_they_are_written_in_order),
+        cmocka_unit_test(staged_files_can_be_read_back_and_truncated),
+        cmocka_unit_test(a_worker_that_has_just_started_can_be_written_to),
+        cmocka_unit_test(files_over_the_limit_are_streamed_sequentially),
+        cmocka_unit_test(only_new_data_is_sent),
+        cmocka_unit_test(a_full_cache_falls_back_to_write_through),
+        cmocka_unit_test(gaps_are_sent_as_zeros),
+        cmocka_unit_test(a_retried_spill_leaves_no_wrong_blocks),
+        cmocka_unit_test(deleted_files_are_not_spilled),
+        cmocka_unit_test(the_disk_reserve_is_honoured),
+        cmocka_unit_test(without_a_disk_writes_must_be_sequential),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Places in listings: numbers that stay where a name is, or was. */
+/* Directory cookies: stable positions in a listing, valid even after the name is removed. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +11,7 @@
 
 #define COUNT 1000u
 
-/* Numbers places behind "TAG0000" and so on. */
+/* Allocate cookies for the names "TAG0000", "TAG0001" and so on. */
 static uint64_t add(struct dir_cookies *dir_cookies, const char *tag, size_t count)
 {
     struct alx_status *entries[COUNT];
@@ -26,7 +26,7 @@ static uint64_t add(struct dir_cookies *dir_cookies, const char *tag, size_t cou
     return dir_cookies_add(dir_cookies, entries, count);
 }
 
-static void a_place_is_behind_its_name(void **state)
+static void a_cookie_maps_to_its_name(void **state)
 {
     struct dir_cookies *dir_cookies = dir_cookies_new(1 << 20);
     char name[LIMIT_NAME_BYTES + 1];
@@ -43,7 +43,7 @@ static void a_place_is_behind_its_name(void **state)
     assert_string_equal(name, "b0000");
     assert_true(dir_cookies_name(dir_cookies, many + COUNT - 1, name));
     assert_string_equal(name, "b0999");
-    /* Numbers that nobody was given. */
+    /* Cookies that were never allocated. */
     assert_false(dir_cookies_name(dir_cookies, one + 1, name));
     assert_false(dir_cookies_name(dir_cookies, many + COUNT, name));
     assert_false(dir_cookies_name(dir_cookies, 0, name));
@@ -51,9 +51,9 @@ static void a_place_is_behind_its_name(void **state)
     dir_cookies_free(dir_cookies);
 }
 
-static void the_oldest_are_forgotten_first(void **state)
+static void the_oldest_cookies_are_evicted_first(void **state)
 {
-    struct dir_cookies *dir_cookies = dir_cookies_new(10000); /* some three thousand names */
+    struct dir_cookies *dir_cookies = dir_cookies_new(10000); /* about 3,000 names */
     char name[LIMIT_NAME_BYTES + 1];
     uint64_t first[10];
 
@@ -72,8 +72,8 @@ static void the_oldest_are_forgotten_first(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_place_is_behind_its_name),
-        cmocka_unit_test(the_oldest_are_forgotten_first),
+        cmocka_unit_test(a_cookie_maps_to_its_name),
+        cmocka_unit_test(the_oldest_cookies_are_evicted_first),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* The inode table: lifetimes, names, and what is remembered of listings. */
+/* The inode table: lifetimes, names, and attributes cached from listings. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,7 +18,7 @@ static uint64_t now(void)
     return clock_mono_ns(clock_real());
 }
 
-static struct alx_status *make(int64_t id, bool folder)
+static struct alx_status *make_status(int64_t id, bool folder)
 {
     Alluxio__Grpc__File__FileInfo info = ALLUXIO__GRPC__FILE__FILE_INFO__INIT;
     struct alx_status *status = NULL;
@@ -34,7 +34,7 @@ static struct alx_status *make(int64_t id, bool folder)
 static struct node *look_up(struct node_table *table, struct node *parent, const char *name,
                             int64_t id)
 {
-    struct alx_status *status = make(id, false);
+    struct alx_status *status = make_status(id, false);
     bool late;
     struct node *node = node_look_up(table, parent, name, status, now(), &late);
 
@@ -109,7 +109,7 @@ static void too_long_a_path_is_refused(void **state)
         node = look_up(table, node, name, i + 1);
     }
     name[254] = '\0';
-    assert_true(node_child_path(table, node, name, path)); /* 4,095: the longest there is */
+    assert_true(node_child_path(table, node, name, path)); /* 4,095: the maximum */
     assert_int_equal(strlen(path), 4095);
     name[254] = 'n';
     assert_false(node_child_path(table, node, name, path));
@@ -144,7 +144,7 @@ static void a_name_that_means_another_file_gets_another_node(void **state)
     struct node_table *table = new_table("/");
     struct node *old = look_up(table, root_of(table), "f", 1);
     struct node *new = look_up(table, root_of(table), "f", 2), *made;
-    struct alx_status *status = make(3, false);
+    struct alx_status *status = make_status(3, false);
 
     (void)state;
     assert_ptr_not_equal(old, new);
@@ -155,12 +155,12 @@ static void a_name_that_means_another_file_gets_another_node(void **state)
     assert_int_equal(node_count(table), 1);
     made = node_look_up(table, root_of(table), "f", status, now(), NULL);
     assert_ptr_not_equal(made, new);
-    assert_true(new->unlinked); /* by somebody else, or this mount could not have made one */
+    assert_true(new->unlinked); /* by another client, or the create would have failed */
     alx_status_free(status);
     node_table_free(table);
 }
 
-/* Who has it open reads on there. */
+/* Set the open counts of @node. */
 static void set_opens(struct node_table *table, struct node *node, unsigned plain,
                       unsigned passthrough)
 {
@@ -174,7 +174,7 @@ static void a_file_that_others_append_to_keeps_its_node(void **state)
 {
     struct node_table *table = new_table("/");
     struct node *log = look_up(table, root_of(table), "f", 1), *now_there;
-    struct alx_status *status = make(2, false);
+    struct alx_status *status = make_status(2, false);
     bool late;
 
     (void)state;
@@ -185,14 +185,14 @@ static void a_file_that_others_append_to_keeps_its_node(void **state)
     assert_ptr_equal(now_there, log);
     assert_int_equal(log->file_id, 2);
     assert_int_equal(log->use->number, 1);
-    set_opens(table, log, 0, 1); /* the kernel reads the old content by itself */
+    set_opens(table, log, 0, 1); /* passthrough: the kernel reads the old version */
     status->file_id = 3;
     assert_ptr_not_equal(node_look_up(table, root_of(table), "f", status, now(), &late), log);
     alx_status_free(status);
     node_table_free(table);
 }
 
-static void unlinking_and_replacing_part_names_from_nodes(void **state)
+static void unlink_and_replace_detach_nodes(void **state)
 {
     struct node_table *table = new_table("/");
     struct node *a = look_up(table, root_of(table), "a", 1);
@@ -211,25 +211,25 @@ static void unlinking_and_replacing_part_names_from_nodes(void **state)
     node_table_free(table);
 }
 
-static void what_a_listing_told_answers_the_look_up(void **state)
+static void a_listed_entry_serves_a_lookup(void **state)
 {
     struct node_table *table = new_table("/");
-    struct alx_status *status = make(7, false), *found = NULL;
-    uint64_t asked_ns = now();
+    struct alx_status *status = make_status(7, false), *found = NULL;
+    uint64_t requested_ns = now();
     struct node *node;
 
     (void)state;
-    node_cache_listed(table, root_of(table), "f", status, asked_ns);
-    assert_null(
-        node_look_up_known(table, root_of(table), "f", asked_ns + TRUST_NS, &found)); /* too old */
-    assert_null(node_look_up_known(table, root_of(table), "g", asked_ns, &found));
-    node = node_look_up_known(table, root_of(table), "f", asked_ns + TRUST_NS - 1, &found);
+    node_cache_listed(table, root_of(table), "f", status, requested_ns);
+    assert_null(node_look_up_known(table, root_of(table), "f", requested_ns + TRUST_NS,
+                                   &found)); /* too old */
+    assert_null(node_look_up_known(table, root_of(table), "g", requested_ns, &found));
+    node = node_look_up_known(table, root_of(table), "f", requested_ns + TRUST_NS - 1, &found);
     assert_non_null(node);
     assert_int_equal(found->file_id, 7);
     alx_status_free(found);
     node_forget(table, node, 1);
     assert_int_equal(node_count(table), 0);
-    /* Foreseen and then deleted, replaced, renamed away: nothing is left behind. */
+    /* A listed entry that is then deleted or replaced leaves no node behind. */
     node_cache_listed(table, root_of(table), "f", status, now());
     node_unlink(table, root_of(table), "f");
     assert_int_equal(node_count(table), 0);
@@ -240,10 +240,10 @@ static void what_a_listing_told_answers_the_look_up(void **state)
     node_table_free(table);
 }
 
-static void a_bounded_number_is_foreseen(void **state)
+static void the_number_of_listed_entries_is_bounded(void **state)
 {
     struct node_table *table = new_table("/");
-    struct alx_status *status = make(7, false);
+    struct alx_status *status = make_status(7, false);
 
     (void)state;
     for (unsigned i = 0; i < 60000; i++) {
@@ -267,7 +267,7 @@ static void a_file_is_paged_with_its_last_page(void **state)
         struct node_table *table = new_table("/");
         struct node *node = look_up(table, node_of(table, FUSE_ROOT_ID), "f", 7);
         uint64_t last = (lengths[i] - 1) / NODE_PAGE_BYTES * NODE_PAGE_BYTES;
-        struct alx_status *status = make(7, false);
+        struct alx_status *status = make_status(7, false);
 
         status->length_bytes = lengths[i];
         node_lock(table, node);
@@ -282,12 +282,12 @@ static void a_file_is_paged_with_its_last_page(void **state)
     }
 }
 
-static void another_content_is_another_version(void **state)
+static void a_new_file_id_changes_the_page_version(void **state)
 {
     struct node_table *table = new_table("/");
     struct node *node = look_up(table, root_of(table), "f", 1);
     uint64_t version = node->page_version;
-    struct alx_status *same = make(1, false), *other = make(2, false);
+    struct alx_status *same = make_status(1, false), *other = make_status(2, false);
 
     (void)state;
     node_lock(table, node);
@@ -302,54 +302,54 @@ static void another_content_is_another_version(void **state)
     node_table_free(table);
 }
 
-/* Programs rename and delete while a listing of the directory, or a look-up, is on its way. */
-static void what_was_asked_before_a_change_is_out_of_date(void **state)
+/* Programs rename and delete while a listing or lookup is in flight. */
+static void a_reply_requested_before_a_change_is_stale(void **state)
 {
     struct node_table *table = new_table("/");
     struct node *root = root_of(table);
-    struct alx_status *one = make(1, false), *two = make(2, false), *found = NULL;
+    struct alx_status *one = make_status(1, false), *two = make_status(2, false), *found = NULL;
     struct node *node = look_up(table, root, "old", 1);
-    uint64_t asked_ns = now();
+    uint64_t requested_ns = now();
     bool late = false;
 
     (void)state;
     assert_true(node_rename(table, root, "old", root, "new", NULL));
-    node_cache_listed(table, root, "old", one, asked_ns);
+    node_cache_listed(table, root, "old", one, requested_ns);
     assert_null(node_find(table, root, "old"));
-    assert_null(node_look_up(table, root, "old", one, asked_ns, &late));
+    assert_null(node_look_up(table, root, "old", one, requested_ns, &late));
     assert_true(late);
-    node_cache_listed(table, root, "new", two, asked_ns); /* what was replaced */
-    assert_null(node_look_up(table, root, "new", two, asked_ns, &late));
+    node_cache_listed(table, root, "new", two, requested_ns); /* the replaced file */
+    assert_null(node_look_up(table, root, "new", two, requested_ns, &late));
     assert_true(late);
     check_path(table, node, "/new");
     assert_ptr_equal(node_look_up(table, root, "new", one, now(), &late), node);
     assert_false(late);
 
-    asked_ns = now();
+    requested_ns = now();
     node_lock(table, node);
     node_changed(node, two);
-    assert_false(node_update(table, node, one, asked_ns));
+    assert_false(node_update(table, node, one, requested_ns));
     node_unlock(table, node);
     assert_int_equal(node->file_id, 2);
-    assert_null(node_look_up(table, root, "new", one, asked_ns, &late));
+    assert_null(node_look_up(table, root, "new", one, requested_ns, &late));
     assert_true(late);
-    assert_null(node_look_up_known(table, root, "new", now(), &found)); /* ask the master */
+    assert_null(node_look_up_known(table, root, "new", now(), &found)); /* needs an RPC */
 
-    asked_ns = now();
+    requested_ns = now();
     node_unlink(table, root, "new");
-    node_cache_listed(table, root, "new", two, asked_ns);
+    node_cache_listed(table, root, "new", two, requested_ns);
     assert_null(node_find(table, root, "new"));
     alx_status_free(one);
     alx_status_free(two);
     node_table_free(table);
 }
 
-static void a_number_leads_to_the_file_when_the_node_is_gone(void **state)
+static void an_inode_number_resolves_after_the_node_is_freed(void **state)
 {
     const int64_t first = 7 << 24 | 0xFFFFFF, second = 8 << 24 | 0xFFFFFF;
     struct node_table *table = new_table("/");
     struct node *f = look_up(table, root_of(table), "f", first);
-    struct alx_status *anew = make(second, false);
+    struct alx_status *rewritten = make_status(second, false);
     fuse_ino_t ino = node_ino(table, f);
 
     (void)state;
@@ -357,22 +357,22 @@ static void a_number_leads_to_the_file_when_the_node_is_gone(void **state)
     node_forget(table, f, 2);
     assert_null(node_look_up_again(table, ino));
     assert_int_equal(node_file_of(table, ino), first);
-    /* Written anew it is another file for the master, and the same for the kernel. */
+    /* A rewritten file has a new file id on the master, but the same inode number. */
     f = look_up(table, root_of(table), "f", first);
     assert_int_equal(node_ino(table, f), ino);
     node_lock(table, f);
-    node_changed(f, anew);
+    node_changed(f, rewritten);
     node_unlock(table, f);
     node_forget(table, f, 1);
     assert_int_equal(node_file_of(table, ino), second);
     f = look_up(table, root_of(table), "f", second);
     assert_int_equal(node_ino(table, f), ino);
-    /* Removed, it leaves nothing. */
+    /* An unlinked file leaves nothing behind. */
     node_unlink(table, root_of(table), "f");
     node_forget(table, f, 1);
     assert_null(node_look_up_again(table, ino));
     assert_int_equal(node_file_of(table, 0), 0);
-    alx_status_free(anew);
+    alx_status_free(rewritten);
     node_table_free(table);
 }
 
@@ -381,7 +381,7 @@ static void a_node_moves_to_where_its_file_was_found(void **state)
     struct node_table *table = new_table("/");
     struct node *f = look_up(table, root_of(table), "f", 1);
     struct node *d = look_up(table, root_of(table), "d", 2);
-    struct node *other = look_up(table, root_of(table), "f", 3); /* has taken its name */
+    struct node *other = look_up(table, root_of(table), "f", 3); /* takes over the name */
 
     (void)state;
     check_path(table, f, NULL);
@@ -391,10 +391,10 @@ static void a_node_moves_to_where_its_file_was_found(void **state)
     node_table_free(table);
 }
 
-/* What the kernel was to forget. */
+/* The inodes that were invalidated in the kernel. */
 struct forgotten {
     fuse_ino_t inos[8];
-    unsigned count, unknown; /* so many times the kernel does not know the inode */
+    unsigned count, unknown; /* unknown: calls to fail as if the inode were unknown */
 };
 
 static bool forget(void *context, fuse_ino_t ino)
@@ -419,13 +419,13 @@ static bool is_known(struct node_table *table, struct node *parent, const char *
     return known;
 }
 
-static void what_others_change_is_trusted_no_more(void **state)
+static void remote_changes_invalidate_nodes(void **state)
 {
     struct node_table *table = new_table("/root");
     struct node *root = root_of(table), *d = look_up(table, root, "d", 1);
     struct node *f = look_up(table, d, "f", 2), *node;
-    struct alx_status *status = make(3, false);
-    uint64_t asked_ns = now();
+    struct alx_status *status = make_status(3, false);
+    uint64_t requested_ns = now();
     struct forgotten forgotten = {.unknown = 1};
     const struct node_invalidator invalidator = {forget, &forgotten};
     bool late = false;
@@ -433,16 +433,16 @@ static void what_others_change_is_trusted_no_more(void **state)
     (void)state;
     (void)look_up(table, d, "g", 4);
     (void)look_up(table, root, "other", 5);
-    assert_false(node_invalidate(table, "/root/d/f", false, &invalidator)); /* it is on its way */
+    assert_false(node_invalidate(table, "/root/d/f", false, &invalidator)); /* lookup in flight */
     assert_true(node_invalidate(table, "/root/d/f", false, &invalidator));
     assert_int_equal(forgotten.count, 1);
     assert_int_equal(forgotten.inos[0], node_ino(table, f));
     assert_false(is_known(table, d, "f"));
     assert_true(is_known(table, d, "g"));
-    assert_true(node_invalidate(table, "/root/d/new", false, &invalidator)); /* nobody knows it */
+    assert_true(node_invalidate(table, "/root/d/new", false, &invalidator)); /* not cached */
     assert_true(node_invalidate(table, "/other/d/g", false, &invalidator));
     assert_int_equal(forgotten.count, 1);
-    assert_null(node_look_up(table, d, "new", status, asked_ns, &late));
+    assert_null(node_look_up(table, d, "new", status, requested_ns, &late));
     assert_true(late);
 
     node = node_at(table, "/root/d");
@@ -456,17 +456,17 @@ static void what_others_change_is_trusted_no_more(void **state)
     assert_false(is_known(table, d, "g"));
     assert_int_equal(forgotten.count, 3);
     assert_true(is_known(table, root, "other"));
-    node_cache_listed(table, d, "late", status, asked_ns);
+    node_cache_listed(table, d, "late", status, requested_ns);
     assert_false(is_known(table, d, "late"));
     (void)look_up(table, root, "d", 1);
     assert_true(is_known(table, root, "d"));
-    assert_true(node_invalidate(table, "/", true, &invalidator)); /* the table's root among it */
+    assert_true(node_invalidate(table, "/", true, &invalidator)); /* includes the table's root */
     assert_false(is_known(table, root, "d"));
     alx_status_free(status);
     node_table_free(table);
 }
 
-static void a_name_is_known_to_the_kernel_when_its_file_is_gone(void **state)
+static void the_kernel_name_survives_detaching(void **state)
 {
     struct node_table *table = new_table("/root");
     struct node *d = look_up(table, root_of(table), "d", 1), *f = look_up(table, d, "f", 2);
@@ -496,7 +496,7 @@ static void an_open_file_that_lost_its_name_is_found_by_it_once(void **state)
     (void)state;
     f->name_kept = true;
     set_opens(table, f, 1, 0);
-    assert_null(node_lost(table, "/f", &directory, name)); /* it has it still */
+    assert_null(node_lost(table, "/f", &directory, name)); /* still attached */
     node_detach(table, f);
     (void)look_up(table, root_of(table), "f", 3);
     assert_ptr_equal(node_lost(table, "/f", &directory, name), f);
@@ -506,11 +506,11 @@ static void an_open_file_that_lost_its_name_is_found_by_it_once(void **state)
     assert_null(node_lost(table, "/f", &directory, name));
     f->name_kept = true;
     set_opens(table, f, 0, 0);
-    assert_null(node_lost(table, "/f", &directory, name)); /* nobody could be joined */
+    assert_null(node_lost(table, "/f", &directory, name)); /* no longer open */
     node_table_free(table);
 }
 
-static void a_name_is_given_back_while_nobody_else_has_it(void **state)
+static void a_node_is_reattached_only_if_its_name_is_free(void **state)
 {
     struct node_table *table = new_table("/");
     struct node *d = look_up(table, root_of(table), "d", 1), *f = look_up(table, d, "f", 2), *other;
@@ -518,7 +518,7 @@ static void a_name_is_given_back_while_nobody_else_has_it(void **state)
     bool misnamed = false;
 
     (void)state;
-    assert_false(node_reattach(table, f)); /* it has it */
+    assert_false(node_reattach(table, f)); /* still attached */
     node_detach(table, f);
     assert_false(node_path(table, f, path));
     assert_true(node_reattach(table, f));
@@ -533,14 +533,14 @@ static void a_name_is_given_back_while_nobody_else_has_it(void **state)
     assert_false(node_reattach(table, f));
     node_unlink(table, d, "f");
     assert_true(node_reattach(table, f));
-    node_unlink(table, d, "f"); /* by this mount: what comes to that name is another file */
+    node_unlink(table, d, "f"); /* local unlink: a later file of that name is a different one */
     assert_false(node_reattach(table, f));
-    assert_true(node_rename(table, d, "f", d, "h", &misnamed)); /* nor has the kernel that name */
+    assert_true(node_rename(table, d, "f", d, "h", &misnamed)); /* the kernel lacks the name too */
     assert_false(misnamed);
 
     f = look_up(table, d, "g", 4);
     node_detach(table, f);
-    assert_true(node_rename(table, d, "g", d, "h", &misnamed)); /* to the kernel it is h now */
+    assert_true(node_rename(table, d, "g", d, "h", &misnamed)); /* the kernel now calls it h */
     assert_true(misnamed);
     assert_false(node_reattach(table, f));
 
@@ -549,14 +549,14 @@ static void a_name_is_given_back_while_nobody_else_has_it(void **state)
     assert_false(misnamed);
     node_misname(table, f);
     node_detach(table, f);
-    assert_true(node_reattach(table, f)); /* it was not gone then */
+    assert_true(node_reattach(table, f)); /* it was attached at node_misname() */
     node_detach(table, f);
     node_misname(table, f);
     assert_false(node_reattach(table, f));
     node_table_free(table);
 }
 
-static void nothing_is_trusted_while_the_master_is_silent(void **state)
+static void nothing_is_trusted_while_the_master_is_unresponsive(void **state)
 {
     struct node_table *table = new_table("/");
     struct node *f = look_up(table, root_of(table), "f", 1);
@@ -579,7 +579,7 @@ static void nothing_is_trusted_while_the_master_is_silent(void **state)
     node_table_free(table);
 }
 
-static void the_kernel_is_told_what_it_may_keep_no_more(void **state)
+static void names_cached_by_the_kernel_are_listed_for_invalidation(void **state)
 {
     struct node_table *table = new_table("/");
     struct node *d = look_up(table, root_of(table), "d", 1), *f = look_up(table, d, "f", 2);
@@ -597,7 +597,7 @@ static void the_kernel_is_told_what_it_may_keep_no_more(void **state)
     assert_int_equal(directory, node_ino(table, d));
     assert_false(node_next_kept(table, &at, &directory, name));
     at = 0;
-    assert_false(node_next_kept(table, &at, &directory, name)); /* once */
+    assert_false(node_next_kept(table, &at, &directory, name)); /* returned only once */
     node_table_trust(table, now() - 1);
     assert_int_equal(node_trust_left_ns(table, f, TRUST_NS), 0);
     assert_false(is_known(table, d, "f"));
@@ -607,7 +607,7 @@ static void the_kernel_is_told_what_it_may_keep_no_more(void **state)
     node_table_free(table);
 }
 
-/* How many have lapsed since the last call; the first is @node. */
+/* Return the number of nodes expired since the last call. Assert that the first is @node. */
 static size_t count_expired(struct node_table *table, const struct node *node)
 {
     struct buf inos = {0};
@@ -622,21 +622,21 @@ static size_t count_expired(struct node_table *table, const struct node *node)
     return count;
 }
 
-static void an_entrusted_file_lapses_when_it_changes(void **state)
+static void a_long_timeout_expires_when_the_file_changes(void **state)
 {
     struct node_table *table = new_table("/");
     struct node *root = root_of(table), *f = look_up(table, root, "f", 1),
                 *g = look_up(table, root, "g", 2);
     char name[LIMIT_NAME_BYTES + 1];
-    struct alx_status *of_f = make(1, false), *of_g = make(2, false);
+    struct alx_status *of_f = make_status(1, false), *of_g = make_status(2, false);
     fuse_ino_t directory = 0;
 
     (void)state;
-    assert_null(f->use); /* nobody uses it */
+    assert_null(f->use); /* not in use */
     node_table_keep(table, NODE_TRUSTED_LONG);
     assert_int_equal(node_cache_long(table, f, of_f), 0);
     node_table_cache_long(table, true);
-    assert_int_equal(node_cache_long(table, f, of_g), 0); /* not what is known by now */
+    assert_int_equal(node_cache_long(table, f, of_g), 0); /* not the current status */
     assert_in_range(node_cache_long(table, f, of_f), 2 * TRUST_NS, NODE_LONG_TIMEOUT_NS);
     assert_int_equal(count_expired(table, f), 0);
     node_expire_all(table);
@@ -651,7 +651,7 @@ static void an_entrusted_file_lapses_when_it_changes(void **state)
     assert_int_equal(node_cache_long(table, f, of_f), 0);
 
     assert_true(node_cache_long(table, g, of_g) > 0);
-    (void)look_up(table, root, "g", 3); /* another file has the name */
+    (void)look_up(table, root, "g", 3); /* another file takes the name */
     assert_int_equal(count_expired(table, g), 1);
     assert_int_equal(node_cache_long(table, g, of_g), 0);
     assert_true(node_kernel_name(table, g->ino, &directory, name));
@@ -662,7 +662,7 @@ static void an_entrusted_file_lapses_when_it_changes(void **state)
     node_table_free(table);
 }
 
-static void what_is_trusted_for_long_the_kernel_asks_for_again(void **state)
+static void long_trust_does_not_extend_the_kernel_timeout(void **state)
 {
     struct node_table *table = new_table("/");
     struct node *f = look_up(table, root_of(table), "f", 1);
@@ -677,7 +677,7 @@ static void what_is_trusted_for_long_the_kernel_asks_for_again(void **state)
     assert_int_equal(node_trust_left_ns(table, f, TRUST_NS), TRUST_NS);
     node_table_access_revoked(table);
     assert_null(node_look_up_known(table, root_of(table), "f", later, &found));
-    assert_true(is_known(table, root_of(table), "f")); /* for a while */
+    assert_true(is_known(table, root_of(table), "f")); /* until the short timeout */
     (void)look_up(table, root_of(table), "f", 1);
     assert_ptr_equal(node_look_up_known(table, root_of(table), "f", later, &found), f);
     alx_status_free(found);
@@ -686,7 +686,7 @@ static void what_is_trusted_for_long_the_kernel_asks_for_again(void **state)
     node_table_free(table);
 }
 
-/* This mount renames /d to /e. The master tells of a change of /e/f before it answers that. */
+/* This mount renames /d to /e. An invalidation of /e/f arrives before the reply to the rename. */
 static void a_change_below_a_new_path_is_not_missed(void **state)
 {
     struct node_table *table = new_table("/");
@@ -709,8 +709,8 @@ static void a_change_below_a_new_path_is_not_missed(void **state)
     node_table_free(table);
 }
 
-/* `fs needsSync`: only who asks the master has it look. */
-static void what_was_known_before_a_comparison_is_asked_for_again(void **state)
+/* After `fs needsSync`, only a request to the master triggers the metadata sync. */
+static void nodes_cached_before_a_sync_request_are_revalidated(void **state)
 {
     const enum node_memory memories[] = {NODE_TRUSTED_LONG, NODE_KERNEL_TRUSTS};
 
@@ -742,23 +742,23 @@ int main(void)
         cmocka_unit_test(a_node_lives_until_it_is_forgotten_with_its_children),
         cmocka_unit_test(a_name_that_means_another_file_gets_another_node),
         cmocka_unit_test(a_file_that_others_append_to_keeps_its_node),
-        cmocka_unit_test(unlinking_and_replacing_part_names_from_nodes),
-        cmocka_unit_test(what_a_listing_told_answers_the_look_up),
-        cmocka_unit_test(a_bounded_number_is_foreseen),
+        cmocka_unit_test(unlink_and_replace_detach_nodes),
+        cmocka_unit_test(a_listed_entry_serves_a_lookup),
+        cmocka_unit_test(the_number_of_listed_entries_is_bounded),
         cmocka_unit_test(a_file_is_paged_with_its_last_page),
-        cmocka_unit_test(another_content_is_another_version),
-        cmocka_unit_test(what_was_asked_before_a_change_is_out_of_date),
-        cmocka_unit_test(a_number_leads_to_the_file_when_the_node_is_gone),
+        cmocka_unit_test(a_new_file_id_changes_the_page_version),
+        cmocka_unit_test(a_reply_requested_before_a_change_is_stale),
+        cmocka_unit_test(an_inode_number_resolves_after_the_node_is_freed),
         cmocka_unit_test(a_node_moves_to_where_its_file_was_found),
-        cmocka_unit_test(what_others_change_is_trusted_no_more),
-        cmocka_unit_test(a_name_is_known_to_the_kernel_when_its_file_is_gone),
+        cmocka_unit_test(remote_changes_invalidate_nodes),
+        cmocka_unit_test(the_kernel_name_survives_detaching),
         cmocka_unit_test(an_open_file_that_lost_its_name_is_found_by_it_once),
-        cmocka_unit_test(a_name_is_given_back_while_nobody_else_has_it),
-        cmocka_unit_test(nothing_is_trusted_while_the_master_is_silent),
-        cmocka_unit_test(the_kernel_is_told_what_it_may_keep_no_more),
-        cmocka_unit_test(an_entrusted_file_lapses_when_it_changes),
-        cmocka_unit_test(what_is_trusted_for_long_the_kernel_asks_for_again),
-        cmocka_unit_test(what_was_known_before_a_comparison_is_asked_for_again),
+        cmocka_unit_test(a_node_is_reattached_only_if_its_name_is_free),
+        cmocka_unit_test(nothing_is_trusted_while_the_master_is_unresponsive),
+        cmocka_unit_test(names_cached_by_the_kernel_are_listed_for_invalidation),
+        cmocka_unit_test(a_long_timeout_expires_when_the_file_changes),
+        cmocka_unit_test(long_trust_does_not_extend_the_kernel_timeout),
+        cmocka_unit_test(nodes_cached_before_a_sync_request_are_revalidated),
         cmocka_unit_test(a_change_below_a_new_path_is_not_missed),
     };
 

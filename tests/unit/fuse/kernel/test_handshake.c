@@ -13,7 +13,7 @@ struct request { /* fuse_in_header and fuse_init_in */
     uint64_t unique, rest[3];
     uint32_t major, minor, readahead, flags, flags2;
 };
-struct answer_head { /* fuse_out_header */
+struct reply_head { /* fuse_out_header */
     uint32_t length;
     int32_t error;
     uint64_t unique;
@@ -26,10 +26,10 @@ static const struct request init = {
 
 /* fuse_init_out as 32-bit words, as libfuse makes it. */
 enum { MINOR = 1, FLAGS = 3, MAX_WRITE = 5, PAGES = 7, FLAGS2 = 8, DEPTH = 9 };
-static const uint32_t answer[16] = {7, 31, [FLAGS] = 5, [MAX_WRITE] = 4096};
+static const uint32_t init_reply[16] = {7, 31, [FLAGS] = 5, [MAX_WRITE] = 4096};
 
-static bool is_answer(struct handshake *handshake, struct answer_head head,
-                      const uint32_t words[16], struct handshake_terms *out)
+static bool is_init_reply(struct handshake *handshake, struct reply_head head,
+                          const uint32_t words[16], struct handshake_terms *out)
 {
     uint32_t copy[16];
     struct iovec iov[2] = {{&head, sizeof(head)}, {copy, sizeof(copy)}};
@@ -38,21 +38,21 @@ static bool is_answer(struct handshake *handshake, struct answer_head head,
     return handshake_is_reply(handshake, iov, 2, out);
 }
 
-static void only_the_answer_to_init_is_one(void **state)
+static void only_the_reply_to_init_is_recognised(void **state)
 {
     struct handshake handshake = {0};
     struct handshake_terms terms;
 
     (void)state;
-    assert_false(is_answer(&handshake, (struct answer_head){80, 0, 0}, answer, &terms));
+    assert_false(is_init_reply(&handshake, (struct reply_head){80, 0, 0}, init_reply, &terms));
     handshake_see_request(&handshake, &init, sizeof(init));
-    assert_false(is_answer(&handshake, (struct answer_head){80, 0, ID + 1}, answer, &terms));
-    assert_true(is_answer(&handshake, (struct answer_head){80, 0, ID}, answer, &terms));
+    assert_false(is_init_reply(&handshake, (struct reply_head){80, 0, ID + 1}, init_reply, &terms));
+    assert_true(is_init_reply(&handshake, (struct reply_head){80, 0, ID}, init_reply, &terms));
     assert_int_equal(terms.offered, OFFER);
-    assert_false(is_answer(&handshake, (struct answer_head){80, 0, ID}, answer, &terms));
+    assert_false(is_init_reply(&handshake, (struct reply_head){80, 0, ID}, init_reply, &terms));
 }
 
-static void nothing_is_offered_by_a_kernel_that_has_nothing(void **state)
+static void nothing_is_offered_without_kernel_support(void **state)
 {
     (void)state;
     for (unsigned i = 0; i < 3; i++) {
@@ -60,14 +60,14 @@ static void nothing_is_offered_by_a_kernel_that_has_nothing(void **state)
         struct handshake_terms terms;
         struct request request = init;
 
-        request.flags = i == 0 ? 0 : request.flags; /* the second word does not count */
+        request.flags = i == 0 ? 0 : request.flags; /* flags2 is then ignored */
         request.flags2 = i == 1 ? 0 : request.flags2;
         handshake_see_request(&handshake, &request, sizeof(request));
-        assert_true(
-            is_answer(&handshake, (struct answer_head){80, i == 2 ? -71 : 0, ID}, answer, &terms));
+        assert_true(is_init_reply(&handshake, (struct reply_head){80, i == 2 ? -71 : 0, ID},
+                                  init_reply, &terms));
         assert_int_equal(terms.offered, 0);
     }
-    /* An old kernel's request is shorter; a cut one is nothing. */
+    /* An old kernel's request is shorter. A truncated request is ignored. */
     for (size_t bytes = 0; bytes <= offsetof(struct request, flags2) + 4; bytes++) {
         struct handshake handshake = {0};
 
@@ -85,7 +85,7 @@ static size_t payload_of(uint32_t flags, uint32_t pages, uint32_t max_write)
     uint32_t words[16] = {7, 31, [FLAGS] = flags, [MAX_WRITE] = max_write, [PAGES] = pages};
 
     handshake_see_request(&handshake, &init, sizeof(init));
-    assert_true(is_answer(&handshake, (struct answer_head){80, 0, ID}, words, &terms));
+    assert_true(is_init_reply(&handshake, (struct reply_head){80, 0, ID}, words, &terms));
     return terms.payload_bytes;
 }
 
@@ -100,7 +100,7 @@ static void the_payload_is_as_large_as_the_largest_request(void **state)
     assert_int_equal(payload_of(1u << 22, 0, 0), 8192);
 }
 
-static void what_is_accepted_is_in_the_answer(void **state)
+static void accepted_features_are_set_in_the_reply(void **state)
 {
     static const struct {
         uint32_t accepted, minor, flags, depth;
@@ -116,7 +116,7 @@ static void what_is_accepted_is_in_the_answer(void **state)
         uint8_t body[HANDSHAKE_BODY_BYTES];
         struct iovec iov[2] = {{NULL, 0}, {words, sizeof(words)}};
 
-        memcpy(words, answer, sizeof(words));
+        memcpy(words, init_reply, sizeof(words));
         handshake_accept(iov, cases[i].accepted, body);
         memcpy(out, iov[1].iov_base, sizeof(out));
         assert_int_equal(out[MINOR], cases[i].minor);
@@ -130,10 +130,10 @@ static void what_is_accepted_is_in_the_answer(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(only_the_answer_to_init_is_one),
-        cmocka_unit_test(nothing_is_offered_by_a_kernel_that_has_nothing),
+        cmocka_unit_test(only_the_reply_to_init_is_recognised),
+        cmocka_unit_test(nothing_is_offered_without_kernel_support),
         cmocka_unit_test(the_payload_is_as_large_as_the_largest_request),
-        cmocka_unit_test(what_is_accepted_is_in_the_answer),
+        cmocka_unit_test(accepted_features_are_set_in_the_reply),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

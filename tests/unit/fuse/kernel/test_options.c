@@ -50,12 +50,12 @@ static void timeouts_come_from_the_nearest_source(void **state)
     assert_int_equal(options.negative_timeout_ns, 0);
     parse("alluxio.fuse.mount.options=attr_timeout=30", "entry_timeout=7,negative_timeout=0",
           &options);
-    assert_int_equal(options.attr_timeout_ns, SECOND); /* -o stands instead of the property */
+    assert_int_equal(options.attr_timeout_ns, SECOND); /* -o replaces the property */
     assert_int_equal(options.entry_timeout_ns, 7 * SECOND);
     assert_int_equal(options.negative_timeout_ns, 0);
     assert_true(options.protect && !options.nonempty);
     parse("alluxio.fuse.mount.options=attr_timeout=30", "nonempty,no_protect", &options);
-    assert_int_equal(options.attr_timeout_ns, 30 * SECOND); /* but these two add to it */
+    assert_int_equal(options.attr_timeout_ns, 30 * SECOND); /* these two only add to it */
     assert_true(!options.protect && options.nonempty);
 }
 
@@ -93,7 +93,7 @@ static void fstab_options_pass(void **state)
     assert_string_equal(options.kernel, "fsname=mine,subtype=alluxio-fuse");
 }
 
-static void mistakes_are_named(void **state)
+static void errors_name_the_invalid_option(void **state)
 {
     static const char *const texts[] = {
         "colour=red",        "attr_timeout=soon",     "attr_timeout=-1",
@@ -135,7 +135,7 @@ int main(void)
         cmocka_unit_test(timeouts_come_from_the_nearest_source),
         cmocka_unit_test(the_kernel_opens_files_of_read_only_mounts),
         cmocka_unit_test(fstab_options_pass),
-        cmocka_unit_test(mistakes_are_named),
+        cmocka_unit_test(errors_name_the_invalid_option),
         cmocka_unit_test(the_configuration_may_be_named_in_fstab),
     };
 

@@ -1,4 +1,4 @@
-/* Who opens files in the order of their names. */
+/* Detection of readers that open files in name order. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -22,7 +22,7 @@ static unsigned run_of(const char *const *paths, size_t count)
     return run;
 }
 
-static void a_run_goes_on_through_the_tree(void **state)
+static void a_run_continues_across_directories(void **state)
 {
     static const char *const in_order[] = {"/a", "/b/a", "/b/b/x", "/b/c", "/b-", "/c"};
     static const char *const back[] = {"/a", "/b", "/c/a", "/c"};
@@ -34,7 +34,7 @@ static void a_run_goes_on_through_the_tree(void **state)
     assert_int_equal(run_of(again, 3), 1);
 }
 
-static void threads_are_told_apart(void **state)
+static void threads_are_tracked_separately(void **state)
 {
     struct open_order *order = calloc(1, sizeof(*order));
     char path[32];
@@ -42,7 +42,7 @@ static void threads_are_told_apart(void **state)
     (void)state;
     assert_non_null(order);
     (void)open_order_note(order, 1, "/a000");
-    (void)open_order_note(order, 2, "/z999"); /* new: goes on where the first was */
+    (void)open_order_note(order, 2, "/z999"); /* a new thread continues the first one's run */
     for (unsigned i = 1; i < 100; i++) {
         (void)snprintf(path, sizeof(path), "/a%03u", i);
         assert_int_equal(open_order_note(order, 1, path), i + 1);
@@ -69,8 +69,8 @@ static void a_process_for_each_file_is_one_reader(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_run_goes_on_through_the_tree),
-        cmocka_unit_test(threads_are_told_apart),
+        cmocka_unit_test(a_run_continues_across_directories),
+        cmocka_unit_test(threads_are_tracked_separately),
         cmocka_unit_test(a_process_for_each_file_is_one_reader),
     };
 

@@ -1,5 +1,5 @@
-/* What is fetched ahead of a reader, against a fake cluster. The test stands for the mount: it opens
- * files as op_open() does, without a kernel. */
+/* Prefetching, against a fake cluster. The test plays the mount: it opens files as op_open() does,
+ * without a kernel. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdatomic.h>
@@ -33,8 +33,8 @@ struct reading {
     struct prefetch *prefetch;
 };
 
-static void begin_with(struct reading *reading, const struct fake_options *options,
-                       unsigned files_max)
+static void set_up_with(struct reading *reading, const struct fake_options *options,
+                        unsigned files_max)
 {
     struct alx_error err;
 
@@ -55,12 +55,12 @@ static void begin_with(struct reading *reading, const struct fake_options *optio
                      ALX_OK);
 }
 
-static void begin(struct reading *reading, unsigned files_max)
+static void set_up(struct reading *reading, unsigned files_max)
 {
-    begin_with(reading, &(struct fake_options){0}, files_max);
+    set_up_with(reading, &(struct fake_options){0}, files_max);
 }
 
-static void end(struct reading *reading)
+static void tear_down(struct reading *reading)
 {
     prefetch_free(reading->prefetch);
     open_files_free(reading->opens);
@@ -93,7 +93,7 @@ static struct node *look_up(struct reading *reading, const char *path)
     return node;
 }
 
-/* As op_open() does; then the file is read and closed. */
+/* Open a file as op_open() does, then read and close it. */
 static void open_and_read(struct reading *reading, const char *path, size_t length, unsigned seed)
 {
     struct node *node = look_up(reading, path);
@@ -128,14 +128,14 @@ static struct fake_counts counts(const struct reading *reading)
     return fake_cluster_counts(reading->cluster);
 }
 
-/* What was begun is done then. */
-static void stop(struct reading *reading)
+/* Stop prefetching, and wait for requests in progress. */
+static void stop_prefetch(struct reading *reading)
 {
     prefetch_free(reading->prefetch);
     reading->prefetch = NULL;
 }
 
-/* Until the worker has the file without anybody having read it. */
+/* Wait until the worker has prefetched the file. */
 static void wait_fetched(struct reading *reading, const char *path)
 {
     for (long waited = 0; waited < PATIENCE_MS; waited++) {
@@ -153,7 +153,7 @@ static void wait_fetched(struct reading *reading, const char *path)
         }
         (void)nanosleep(&pause, NULL);
     }
-    fail_msg("%s was not fetched ahead", path);
+    fail_msg("%s was not prefetched", path);
 }
 
 static void add_files(struct reading *reading, const char *directory, unsigned count)
@@ -178,14 +178,14 @@ static void read_files(struct reading *reading, const char *directory, unsigned 
     }
 }
 
-/* Else the worker takes it for cold, and evicts it. */
-static void what_is_read_again_and_closed_at_once_is_told(void **state)
+/* Otherwise the worker would consider the file cold and evict it. */
+static void a_reread_is_reported_even_if_closed_at_once(void **state)
 {
     struct reading reading;
     struct node *node;
 
     (void)state;
-    begin(&reading, 0);
+    set_up(&reading, 0);
     add_files(&reading, "/d", 1);
     read_files(&reading, "/d", 0, 1);
     read_files(&reading, "/d", 0, 1);
@@ -197,15 +197,15 @@ static void what_is_read_again_and_closed_at_once_is_told(void **state)
         assert_true(waited < PATIENCE_MS);
         (void)nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
     }
-    end(&reading);
+    tear_down(&reading);
 }
 
-static void who_reads_in_order_finds_files_cached(void **state)
+static void a_sequential_reader_finds_files_cached(void **state)
 {
     struct reading reading;
 
     (void)state;
-    begin(&reading, 100);
+    set_up(&reading, 100);
     add_files(&reading, "/d", 400);
     read_files(&reading, "/d", 0, 4);
     for (unsigned i = 4; i < 400; i++) {
@@ -215,7 +215,7 @@ static void who_reads_in_order_finds_files_cached(void **state)
         wait_fetched(&reading, path);
         read_files(&reading, "/d", i, i + 1);
     }
-    stop(&reading);
+    stop_prefetch(&reading);
     assert_int_equal(counts(&reading).cache_handle_misses, 4);
     assert_int_equal(counts(&reading).prefetch_files, 396); /* none twice */
     assert_in_range(counts(&reading).prefetch_requests, 1, 40);
@@ -223,20 +223,20 @@ static void who_reads_in_order_finds_files_cached(void **state)
     open_files_free(reading.opens);
     reading.opens = NULL;
     for (long waited = 0; counts(&reading).handles_open > 0;
-         waited++) { /* the last are in no hurry */
+         waited++) { /* the last handles are closed lazily */
         assert_true(waited < PATIENCE_MS);
         (void)nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
     }
-    end(&reading);
+    tear_down(&reading);
 }
 
-static void the_next_directories_are_fetched_too(void **state)
+static void the_next_directories_are_prefetched(void **state)
 {
     struct reading reading;
     char path[64];
 
     (void)state;
-    begin(&reading, 100);
+    set_up(&reading, 100);
     fake_cluster_add_directory(reading.cluster, "/t");
     for (unsigned i = 0; i < 50; i++) {
         (void)snprintf(path, sizeof(path), "/t/%03u", i);
@@ -251,80 +251,80 @@ static void the_next_directories_are_fetched_too(void **state)
         read_files(&reading, path, 0, 2);
     }
     assert_int_equal(counts(&reading).cache_handle_misses, 4);
-    end(&reading);
+    tear_down(&reading);
 }
 
-/* From the end, so that no two are in order. */
-static void read_back(struct reading *reading, const char *directory, unsigned end_index,
-                      unsigned count)
+/* Read files in reverse order, so that no two opens are sequential. */
+static void read_in_reverse(struct reading *reading, const char *directory, unsigned end_index,
+                            unsigned count)
 {
     for (unsigned i = end_index; i > end_index - count; i--) {
         read_files(reading, directory, i - 1, i);
     }
 }
 
-static void a_few_files_in_no_order_bring_no_others(void **state)
+static void a_few_random_opens_prefetch_nothing(void **state)
 {
     struct reading reading;
 
     (void)state;
-    begin(&reading, 100);
+    set_up(&reading, 100);
     add_files(&reading, "/d", 100);
-    read_back(&reading, "/d", 50, PREFETCH_SHUFFLED_MIN);
-    stop(&reading);
+    read_in_reverse(&reading, "/d", 50, PREFETCH_SHUFFLED_MIN);
+    stop_prefetch(&reading);
     assert_int_equal(counts(&reading).prefetch_requests, 0);
-    end(&reading);
+    tear_down(&reading);
 }
 
-static void many_files_in_no_order_bring_their_neighbours(void **state)
+static void many_random_opens_prefetch_neighbours(void **state)
 {
     struct reading reading;
 
     (void)state;
-    begin(&reading, 100);
+    set_up(&reading, 100);
     add_files(&reading, "/d", 100);
     add_files(&reading, "/c", 10);
-    read_back(&reading, "/d", 100, PREFETCH_SHUFFLED_MIN);
+    read_in_reverse(&reading, "/d", 100, PREFETCH_SHUFFLED_MIN);
     read_files(&reading, "/d", 10, 11);
     wait_fetched(&reading, "/d/042");
     assert_int_equal(counts(&reading).prefetch_files, PREFETCH_BATCH_FILES);
-    read_files(&reading, "/c", 5, 6); /* all of a small directory */
+    read_files(&reading, "/c", 5, 6); /* a small directory is prefetched whole */
     wait_fetched(&reading, "/c/000");
     wait_fetched(&reading, "/c/009");
-    read_back(&reading, "/d", 43, PREFETCH_BATCH_FILES);
-    stop(&reading);
+    read_in_reverse(&reading, "/d", 43, PREFETCH_BATCH_FILES);
+    stop_prefetch(&reading);
     assert_int_equal(counts(&reading).prefetch_requests, 2);
     assert_in_range(counts(&reading).cache_handle_misses, PREFETCH_SHUFFLED_MIN + 1,
                     PREFETCH_SHUFFLED_MIN + 2);
-    end(&reading);
+    tear_down(&reading);
 }
 
-static void several_workers_fetch_no_neighbours(void **state)
+static void neighbours_are_not_prefetched_with_several_workers(void **state)
 {
     struct reading reading;
 
     (void)state;
-    begin_with(&reading, &(struct fake_options){.second_worker = true}, 100);
+    set_up_with(&reading, &(struct fake_options){.second_worker = true}, 100);
     add_files(&reading, "/d", 100);
-    read_back(&reading, "/d", 50, 40);
-    stop(&reading);
+    read_in_reverse(&reading, "/d", 50, 40);
+    stop_prefetch(&reading);
     assert_int_equal(counts(&reading).prefetch_requests, 0);
-    end(&reading);
+    tear_down(&reading);
 }
 
-static void a_reader_of_few_files_ends_its_walk(void **state)
+static void a_sparse_reader_ends_its_walk(void **state)
 {
     struct reading reading;
 
     (void)state;
-    begin(&reading, 100);
+    set_up(&reading, 100);
     add_files(&reading, "/d", 900);
     for (unsigned i = 0; i < 900; i += 20) { /* in order, but one in twenty */
         read_files(&reading, "/d", i, i + 1);
     }
-    stop(&reading);
+    stop_prefetch(&reading);
     assert_in_range(counts(&reading).prefetch_files, 0, 40);
-    end(&reading);
+    tear_down(&reading);
 }
 
 static void a_full_cache_ends_a_walk(void **state)
@@ -332,32 +332,32 @@ static void a_full_cache_ends_a_walk(void **state)
     struct reading reading;
 
     (void)state;
-    begin(&reading, 100);
+    set_up(&reading, 100);
     add_files(&reading, "/d", 300);
     atomic_store(&reading.trouble->worker_full, true);
     read_files(&reading, "/d", 0, 300);
-    stop(&reading);
-    /* Each try asks for some at once, and is followed by a pause twice as long. */
+    stop_prefetch(&reading);
+    /* Each attempt requests a batch, and the backoff doubles after it. */
     assert_in_range(counts(&reading).prefetch_files, 0, 150);
-    end(&reading);
+    tear_down(&reading);
 }
 
-static void nothing_is_fetched_when_it_is_switched_off(void **state)
+static void nothing_is_prefetched_when_disabled(void **state)
 {
     struct reading reading;
 
     (void)state;
-    begin(&reading, 0);
+    set_up(&reading, 0);
     add_files(&reading, "/d", 100);
     read_files(&reading, "/d", 0, 100);
     add_files(&reading, "/e", 100);
-    read_back(&reading, "/e", 100, 100);
-    stop(&reading);
+    read_in_reverse(&reading, "/e", 100, 100);
+    stop_prefetch(&reading);
     assert_int_equal(counts(&reading).prefetch_requests, 0);
-    end(&reading);
+    tear_down(&reading);
 }
 
-static void what_changes_is_not_taken_for_the_old(void **state)
+static void a_changed_file_is_not_served_from_prefetch(void **state)
 {
     struct reading reading;
     struct alx_status *newest = NULL;
@@ -365,11 +365,11 @@ static void what_changes_is_not_taken_for_the_old(void **state)
     struct node *node;
 
     (void)state;
-    begin(&reading, 100);
+    set_up(&reading, 100);
     add_files(&reading, "/d", 50);
     read_files(&reading, "/d", 0, 5);
     wait_fetched(&reading, "/d/006");
-    /* It is another one in the UFS, and the namespace has learnt it. */
+    /* The file changes in the UFS, and the master syncs it. */
     fake_cluster_change_ufs(reading.cluster, "/d/006", FILE_BYTES + 500, 77);
     assert_int_equal(alx_fs_get_status(reading.fs, "/d/006", ALX_SYNC_ALWAYS, &newest, &err),
                      ALX_OK);
@@ -379,22 +379,22 @@ static void what_changes_is_not_taken_for_the_old(void **state)
     node_unlock(reading.nodes, node);
     alx_status_free(newest);
     open_and_read(&reading, "/d/006", FILE_BYTES + 500, 77);
-    end(&reading);
+    tear_down(&reading);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_read_again_and_closed_at_once_is_told),
-        cmocka_unit_test(who_reads_in_order_finds_files_cached),
-        cmocka_unit_test(the_next_directories_are_fetched_too),
-        cmocka_unit_test(a_few_files_in_no_order_bring_no_others),
-        cmocka_unit_test(many_files_in_no_order_bring_their_neighbours),
-        cmocka_unit_test(several_workers_fetch_no_neighbours),
-        cmocka_unit_test(a_reader_of_few_files_ends_its_walk),
+        cmocka_unit_test(a_reread_is_reported_even_if_closed_at_once),
+        cmocka_unit_test(a_sequential_reader_finds_files_cached),
+        cmocka_unit_test(the_next_directories_are_prefetched),
+        cmocka_unit_test(a_few_random_opens_prefetch_nothing),
+        cmocka_unit_test(many_random_opens_prefetch_neighbours),
+        cmocka_unit_test(neighbours_are_not_prefetched_with_several_workers),
+        cmocka_unit_test(a_sparse_reader_ends_its_walk),
         cmocka_unit_test(a_full_cache_ends_a_walk),
-        cmocka_unit_test(nothing_is_fetched_when_it_is_switched_off),
-        cmocka_unit_test(what_changes_is_not_taken_for_the_old),
+        cmocka_unit_test(nothing_is_prefetched_when_disabled),
+        cmocka_unit_test(a_changed_file_is_not_served_from_prefetch),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -43,7 +43,7 @@ static void one_pass_visits_every_handle(void **state)
         node_hold(nodes, handle->node);
         handle->staging_fd = handle->backing_fd = -1;
         handle->references = 1;
-        handle->kept = true; /* for readers that are gone: the visit retires it */
+        handle->kept = true; /* kept for readers that are gone, so the pass retires it */
         (void)pthread_mutex_init(&handle->lock, NULL);
         list_push_back(&writers->handles, &handle->link);
     }
