@@ -1,7 +1,7 @@
-"""The game of cells: several processes on one mount write into one file, by pwrite(2) and through
-mappings, each into cells of its own, which share pages. Each must read back what it wrote, and another
-mount must see it all once they have closed the file. Or they append lines to it, as to a log, also on
-several mounts."""
+"""The cells workload: several processes on one mount write to one file, with pwrite(2) and through
+mappings. Each process owns some cells, and cells share pages. A process must read back its own
+writes, and another mount must see all writes after the file is closed. In a variant, processes on
+one or more mounts append lines to the file."""
 
 import client
 
@@ -10,7 +10,7 @@ WAYS = [("map",), ("pwrite",), ("map", "pwrite")]
 
 
 def plan(rng):
-    """Returns (size of the file at first, step of each process)."""
+    """Return (initial file size, one step per process)."""
     if rng.random() < 0.4:
         reopens = rng.choice([0, 0.2, 1])
         return rng.choice([0, 64, 70016]), [("append", rng.random(), me, rng.choice([20, 60]), reopens)
@@ -21,26 +21,26 @@ def plan(rng):
          WAYS[me] if me < 2 else rng.choice(WAYS)) for me in range(count)]
 
 
-def compare_lines(size, told, seen):
-    """The same for lines that were appended."""
+def compare_lines(size, results, seen):
+    """Like compare(), for appended lines."""
     got = seen[size:].splitlines(keepends=True)
-    wrong = [] if seen[:size] == bytes(size) else ["what was there at first has changed"]
-    for lines, _ in told:
+    wrong = [] if seen[:size] == bytes(size) else ["the initial content has changed"]
+    for lines, _ in results:
         me = lines[0].partition(b".")[0]
         mine = [line for line in got if line.partition(b".")[0] == me]
         if mine != lines:
             missing = [line[:9] for line in lines if line not in mine]
             wrong.append(f"{len(lines)} lines of process {me.decode()}: {len(missing)} are missing "
                          f"({missing[:3]} ...), {len(mine)} are there")
-    if len(got) != sum(len(lines) for lines, _ in told):
+    if len(got) != sum(len(lines) for lines, _ in results):
         wrong.append(f"{len(got)} lines")
     return wrong
 
 
-def compare(size, told, seen):
-    """What is wrong: in what the processes told, and in what another mount saw afterwards."""
+def compare(size, results, seen):
+    """Return the errors that the processes reported, and those in what another mount read."""
     wrong, data = [], bytearray(size)
-    for left, complaints in told:
+    for left, complaints in results:
         wrong += complaints
         for at, cell in left.items():
             data[at:at + client.CELL] = cell

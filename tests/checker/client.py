@@ -1,9 +1,8 @@
-"""One client of the checker: a process that does what it is told below one directory, and says when
-each call began, when it ended and what came of it.
+"""A client of the checker: a process that runs steps below one directory, and records the start
+time, end time and result of each call.
 
-It reads (root, start time, steps) from standard input and answers with its calls, both pickled. The
-step that it is at stands in the file of its first argument, for those who wait in vain.
-"""
+It reads (kind, root, start time, steps) from stdin and writes its calls to stdout, both pickled. It
+keeps its current step in the file named by its first argument, to help diagnose hangs."""
 
 import ctypes
 import errno
@@ -16,7 +15,7 @@ import sys
 import tempfile
 import time
 
-CELL = 64  # bytes that belong to one process, where several write into one page
+CELL = 64  # bytes owned by one process when several write to one page
 CREATE = {"put": os.O_CREAT | os.O_TRUNC | os.O_WRONLY, "new": os.O_CREAT | os.O_EXCL | os.O_WRONLY,
           "append": os.O_APPEND | os.O_WRONLY}
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -24,7 +23,7 @@ AT_EMPTY_PATH = 0x1000
 
 
 def text(version, length):
-    """Content that tells the version and the place of each of its bytes."""
+    """Return content that encodes its version and the position of each line."""
     return b"".join(b"%07d.%07d\n" % (version, i) for i in range(length // 16 + 1))[:length]
 
 
@@ -33,8 +32,7 @@ def error_name(error):
 
 
 def map_file(fd, size, **how):
-    """mmap(2) of a file that may have become shorter since somebody asked for its length: Python looks, and
-    refuses."""
+    """Map a file. Raise EFAULT if it has been truncated below `size`, which Python rejects."""
     try:
         return mmap.mmap(fd, size, **how)
     except ValueError as error:
@@ -42,8 +40,8 @@ def map_file(fd, size, **how):
 
 
 def copy_mapped(mapped, data=None):
-    """What a mapping shows, or `data` written to it. The kernel copies it: beyond the file's end that is
-    EFAULT, where touching it would end this process (SIGBUS)."""
+    """Read a mapping, or write `data` to it. The kernel does the copy, so an access past the end of
+    the file gives EFAULT instead of SIGBUS."""
     with tempfile.TemporaryFile(dir="/dev/shm", buffering=0) as copy, memoryview(mapped) as place:
         if data is not None:
             copy.write(data)
@@ -58,7 +56,7 @@ def copy_mapped(mapped, data=None):
 
 
 class Names:
-    """Steps of the game of names (names.py): each is one or two calls that its model knows."""
+    """Steps of the names workload (names.py). Each is one or two calls of its model."""
 
     def __init__(self, root):
         self.root = root
@@ -82,7 +80,7 @@ class Names:
         time.sleep(seconds)
 
     def write(self, path, edit, hold):
-        """Opens, changes the content (see names.edited()), closes."""
+        """Open the file, apply the edit (see names.edited()), and close it."""
         kind = edit[0]
         fd = self.call("open", path, edit,
                        lambda: os.open(self.full(path), CREATE.get(kind, os.O_RDWR), 0o644))
@@ -155,7 +153,7 @@ class Names:
             name for name in os.listdir(self.full(path)) if not name.startswith(".")))
 
     def walk(self):
-        """Everything that there is."""
+        """List, read and stat the whole tree."""
         for folder in ("", "d", "e", "d/e", "e/d"):
             for name in sorted(self.list(folder) or ()):
                 path = f"{folder}/{name}".lstrip("/")
@@ -180,7 +178,7 @@ class Names:
 
 
 class Command(Names):
-    """The same steps by the command line. `root` is (the program with its configuration, path)."""
+    """The same steps through the CLI. `root` is (command with its configuration, path)."""
 
     def __init__(self, root):
         super().__init__(root[1])
@@ -189,17 +187,17 @@ class Command(Names):
     def alluxio(self, *arguments):
         done = subprocess.run([*self.program, "fs", *arguments], stdin=subprocess.DEVNULL,
                               capture_output=True, check=False)
-        said = (done.stdout[-300:] + done.stderr).decode(errors="replace")
+        output = (done.stdout[-300:] + done.stderr).decode(errors="replace")
         if done.returncode != 0:
             known = {"does not exist": errno.ENOENT, "already exists": errno.EEXIST,
                      "incomplete": errno.EBUSY}
-            number = next((known[words] for words in known if words in said), None)
-            raise OSError(number, said) if number else OSError(said)
+            number = next((known[words] for words in known if words in output), None)
+            raise OSError(number, output) if number else OSError(output)
         return done.stdout
 
     def write(self, path, edit, hold):
-        """copyFromLocal makes new files alone. In a directory that is always there: so ENOENT means that the
-        new file was removed while it was written."""
+        """Create a file with copyFromLocal, which never overwrites. The directory always exists, so
+        ENOENT means that the new file was removed while it was written."""
         def copy():
             with tempfile.NamedTemporaryFile() as file:
                 file.write(text(edit[1], edit[2]))
@@ -232,8 +230,8 @@ class Command(Names):
 
 
 class Store(Names):
-    """Changes in the store itself, and `ls -f`, which has them seen. `root` is (the program with its
-    configuration, path, directory of the store)."""
+    """Direct changes to the UFS, each followed by `ls -f` to sync the metadata. `root` is (command
+    with its configuration, path, UFS directory)."""
 
     def __init__(self, root):
         super().__init__(root[2])
@@ -261,15 +259,15 @@ class Store(Names):
 
 
 class Cells:
-    """Steps of the game of cells (cells.py)."""
+    """Steps of the cells workload (cells.py)."""
 
     def __init__(self, root):
         self.root = root
         self.calls = []
 
     def write(self, seed, me, count, size, rounds, ways):
-        """Writes into the cells that are this process's own, and looks at once whether it is there.
-        Tells what it left there, and what was wrong."""
+        """Write to this process's cells and read back after each write. Record the final contents
+        and any mismatches."""
         rng = random.Random(seed)
         path = f"{self.root}/cells"
         mine = [cell * CELL for cell in range(size // CELL) if cell % count == me]
@@ -304,7 +302,8 @@ class Cells:
         self.calls.append((left, wrong))
 
     def open_log(self):
-        """Other mounts may replace it again and again, which open(2) may notice (docs/status.md)."""
+        """Open for appending. Retry on ESTALE, since other mounts may keep replacing the file
+        (docs/status.md)."""
         while True:
             try:
                 return os.open(f"{self.root}/cells", os.O_WRONLY | os.O_APPEND)
@@ -313,7 +312,7 @@ class Cells:
                     raise
 
     def append(self, seed, me, rounds, reopens):
-        """Appends lines, as to a log. Tells which."""
+        """Append lines, as to a log, and record them."""
         rng = random.Random(seed)
         fd, lines = -1, []
         for i in range(rounds):
@@ -336,7 +335,7 @@ class Cells:
 
 
 class Handle(ctypes.Structure):
-    """struct file_handle: what an NFS server knows a directory by, whatever its name is."""
+    """struct file_handle, by which an NFS server identifies a directory across renames."""
 
     _fields_ = [("bytes", ctypes.c_uint), ("type", ctypes.c_int), ("data", ctypes.c_char * 128)]
 
@@ -346,8 +345,9 @@ class Handle(ctypes.Structure):
             raise OSError(ctypes.get_errno(), "name_to_handle_at")
 
     def open(self, root):
-        """The kernel asks for the directory above, and then looks for the name there. It says ESTALE when another client
-        has moved the directory in between. So each of the four moves of a game may spoil one try."""
+        """Open the handle. The kernel gets the parent and then looks up the name in it, and returns
+        ESTALE if another client moves the directory in between. A seed has up to four moves, so try
+        five times."""
         with_root = os.open(root, os.O_RDONLY)
         for _ in range(5):
             fd = LIBC.open_by_handle_at(with_root, ctypes.byref(self), os.O_RDONLY | os.O_DIRECTORY)
@@ -361,14 +361,14 @@ class Handle(ctypes.Structure):
 
 
 class Listings:
-    """Steps of the game of listings (listings.py), on a directory that goes by several names."""
+    """Steps of the listings workload (listings.py), on a directory that is being renamed."""
 
     def __init__(self, root):
         self.root = root
         self.calls = []
 
     def open(self, paths):
-        """By whichever of its names it has."""
+        """Open the directory by whichever of `paths` it currently has."""
         end = time.monotonic() + 5
         while True:
             for path in paths:
@@ -380,8 +380,8 @@ class Listings:
 
     @staticmethod
     def entries(fd, size):
-        """One getdents64(2): names, each with the position behind it. An ENOENT is the end, as the C
-        library takes it."""
+        """Call getdents64(2) once and return (name, next offset) pairs. Treat ENOENT as the end, as
+        the C library does."""
         buffer = ctypes.create_string_buffer(size)
         got = LIBC.getdents64(fd, buffer, ctypes.c_size_t(size))
         if got < 0:
@@ -403,8 +403,8 @@ class Listings:
             time.sleep(pause)
         return names
 
-    def tell(self, what, function):
-        """Keeps what `function` says: names, each as often as it was seen. None: an error."""
+    def record_result(self, what, function):
+        """Record the names that `function` returns, including duplicates, or None and the error."""
         try:
             self.calls.append((what, function(), None))
         except OSError as error:
@@ -414,7 +414,7 @@ class Listings:
         time.sleep(seconds)
 
     def list(self, paths, size, wait, pause):
-        """Opens, waits, and lists from the beginning to the end."""
+        """Open the directory, wait, and list all of it."""
         def names():
             fd = self.open(paths)
             try:
@@ -422,13 +422,13 @@ class Listings:
                 return self.rest(fd, size, pause)
             finally:
                 os.close(fd)
-        self.tell("list", names)
+        self.record_result("list", names)
 
     def come_back(self, paths, size, wait):
-        """Lists the directory by its handle, when the kernel may have forgotten it."""
+        """List the directory by file handle, after the kernel may have dropped its inode."""
         def names():
             fd = self.open(paths)
-            if os.geteuid() == 0:  # others may not
+            if os.geteuid() == 0:  # only root may open by handle
                 handle = Handle(fd)
                 os.close(fd)
                 time.sleep(wait)
@@ -437,11 +437,11 @@ class Listings:
                 return self.rest(fd, size)
             finally:
                 os.close(fd)
-        self.tell("come_back", names)
+        self.record_result("come_back", names)
 
     def purge(self, paths, size, prefix, again):
-        """Removes what begins with `prefix` while it lists; with `again` it opens the directory anew
-        for each piece, and goes on where it was, as an NFS server does."""
+        """Remove names that start with `prefix` while listing. With `again`, reopen the directory
+        for each batch and seek to the last offset, as an NFS server does."""
         def names():
             seen, place = [], 0
             fd = self.open(paths)
@@ -459,11 +459,11 @@ class Listings:
                 return seen
             finally:
                 os.close(fd)
-        self.tell("purge", names)
+        self.record_result("purge", names)
 
     def back(self, paths, size, prefix):
-        """Reads some, removes what it read of `prefix`, reads to the end, and goes back to that place:
-        the same must follow. Names that follow the second time alone, or the first, are told."""
+        """Read one batch, remove its names that start with `prefix`, and read to the end. Then seek
+        back and read the rest again. Record both listings, which must match."""
         def names():
             fd = self.open(paths)
             try:
@@ -477,10 +477,10 @@ class Listings:
                 return seen + first, seen + self.rest(fd, size)
             finally:
                 os.close(fd)
-        self.tell("back", names)
+        self.record_result("back", names)
 
     def rewind(self, paths, size, name):
-        """A name that was made is there after going back to the beginning, and one removed is not."""
+        """Record listings after a create and after an unlink, rewinding before each."""
         def names():
             fd = self.open(paths)
             try:
@@ -493,10 +493,10 @@ class Listings:
                 return before, there, self.rest(fd, size)
             finally:
                 os.close(fd)
-        self.tell("rewind", names)
+        self.record_result("rewind", names)
 
     def churn(self, paths, prefix, count):
-        """Makes files and removes them."""
+        """Create and remove files."""
         def names():
             fd = self.open(paths)
             try:
@@ -507,7 +507,7 @@ class Listings:
             finally:
                 os.close(fd)
             return []
-        self.tell("churn", names)
+        self.record_result("churn", names)
 
     def rename(self, path, to):
         os.rename(f"{self.root}/{path}", f"{self.root}/{to}")

@@ -1,16 +1,16 @@
-"""The game of listings: some clients list a directory, while others rename it, and make, replace and
-remove files there. Names that were there all the time ("s...") must come exactly once, and so must those
-that only who lists removes."""
+"""The listings workload: some clients list a directory while others rename it and create, replace
+and remove files in it. Names that exist throughout ("s...") must appear exactly once. So must names
+that only the listing client removes."""
 
 import collections
 
-NAMES = ["dir", "up/dir", "moved"]  # where the directory may be
+NAMES = ["dir", "up/dir", "moved"]  # the directory's possible paths
 COUNTS = [3, 40, 40, 300, 300, 2500]
 BUFFERS = [400, 2000, 32768]
 
 
 def plan(rng, clients):
-    """Returns (names that the directory begins with, steps of each client)."""
+    """Return (stable names, other initial names, steps of each client)."""
     stable = [f"s{i}" for i in range(rng.choice(COUNTS))]
     others, steps = [], []
     renames = rng.random() < 0.5
@@ -45,8 +45,8 @@ def plan(rng, clients):
     return stable, others, steps
 
 
-def once(stable, names):
-    """What is wrong with a listing."""
+def check_listing(stable, names):
+    """Return errors for missing and duplicate names in a listing."""
     counts = collections.Counter(names)
     missing = [name for name in stable if counts[name] == 0]
     double = [name for name, count in counts.items() if count > 1]
@@ -54,28 +54,28 @@ def once(stable, names):
     if missing:
         wrong.append(f"{len(missing)} of {len(stable)} names are missing ({', '.join(missing[:3])} ...)")
     if double:
-        wrong.append(f"{len(double)} names come more than once ({', '.join(double[:3])} ...)")
+        wrong.append(f"{len(double)} names appear more than once ({', '.join(double[:3])} ...)")
     return wrong
 
 
-def compare(stable, others, step, answer, troubled):
-    """What is wrong with what a client was told. `troubled`: was something away that it needed?"""
-    what, names, error = answer
+def compare(stable, others, step, result, troubled):
+    """Return the errors in a step's result. `troubled` is true if there was an outage."""
+    what, names, error = result
     if names is None:
         return [] if troubled else [error]
     if what == "churn":
         return []
     if what == "purge":
-        return once([*stable, *(name for name in others if name.startswith(step[3]))], names)
+        return check_listing([*stable, *(name for name in others if name.startswith(step[3]))], names)
     if what in ("list", "come_back"):
-        return once(stable, names)
-    wrong = [each for listing in names for each in once(stable, listing)]
+        return check_listing(stable, names)
+    wrong = [each for listing in names for each in check_listing(stable, listing)]
     if what == "back":
         missing = {name for name in set(names[0]) - set(names[1]) if name.startswith(step[3])}
         if missing and not wrong:
             wrong.append(f"{len(missing)} names are missing the second time")
     elif step[3] not in names[1]:
-        wrong.append("a new name is missing after going back to the beginning")
+        wrong.append("a new name is missing after rewinding")
     elif step[3] in names[2]:
-        wrong.append("a removed name is there after going back to the beginning")
+        wrong.append("a removed name is there after rewinding")
     return wrong

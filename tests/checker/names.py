@@ -1,18 +1,17 @@
-"""The game of names: some clients make, write, read, map, rename, remove and list a few files and
-directories at once. Afterwards their calls are held against a file system that takes them one at a
-time, in some order that agrees with their times.
+"""The names workload: clients concurrently create, write, read, map, rename, remove and list a few
+files and directories. Their calls are then checked for linearizability: some sequential order must
+explain the results and agree with the calls' times.
 
-A *state* is what there may be at one moment: (tree, opens, done).
+A *state* is a possible (tree, opens, done) at one moment:
 
-- tree: path -> FILE (object, content, mode) or FOLDER (None, None, mode). The content is None until a
-  writer has closed the file: others may see it or not.
-- opens: who has an object open for writing, with the content that it had then.
-- done: calls that have had their effect, and have not returned.
+- tree: path -> (object, content, mode) for a file, or (None, None, mode) for a directory. The
+  content is None until a writer closes the file. Until then, other clients may or may not see it.
+- opens: the opens for writing, each with its object and the content at the time of the open.
+- done: calls that have taken effect but have not returned.
 
-check() keeps the set of all states that the calls so far allow. A call that changes something must be
-possible in one of them. One that reads must have its answer from a state that there was between its
-begin and its end: so who opens after a writer's close sees that content or a later one.
-"""
+check() keeps the set of all states that the calls so far allow. A mutation must be possible in one
+of them. A read must match a state that existed between its start and its end, which implies
+close-to-open consistency."""
 
 import collections
 
@@ -20,15 +19,16 @@ import client
 
 Call = collections.namedtuple("Call", "number client what path arg begin end result")
 READS = ("read", "stat", "list")
-STATES_MAX = 3000  # so many ways it may have gone: nothing can be said of the rest
+STATES_MAX = 3000  # with more states than this, the check is inconclusive
 LEAVES = ["a", "b", "d/a", "e/a"]
-FIRST = {"d": None, "e": None, "a": (0, 5000), "d/a": (0, 70000)}  # there from the beginning: contents
+# The initial tree: path -> (version, length), or None for a directory.
+FIRST = {"d": None, "e": None, "a": (0, 5000), "d/a": (0, 70000)}
 FOLDERS = ["d", "e", "e/d"]
 SIZES = [5, 40, 1000, 4096, 5000, 70000]
 
 
 class Contents:
-    """Each content once, by number. `keeper` is the write type of who wrote last."""
+    """Interns contents as numbers. `keeper` is the write type of the last writer."""
 
     def __init__(self):
         self.all = []
@@ -42,7 +42,7 @@ class Contents:
         return self.numbers[data, keeper]
 
     def edited(self, old, edit, keeper):
-        """The content after a change."""
+        """Return the number of the content after an edit."""
         key = (old, edit, keeper)
         if key not in self.edits:
             data = edited(self.data(old), edit)
@@ -51,7 +51,7 @@ class Contents:
         return self.edits[key]
 
     def begins(self, seen):
-        """Is it the beginning of one of them?"""
+        """Return true if `seen` is a prefix of a known content."""
         return any(data.startswith(seen) for data, _ in self.all)
 
     def data(self, number):
@@ -59,7 +59,11 @@ class Contents:
 
 
 def edited(old, edit):
-    """put, new: version, length. append: the same. cut: length. patch, map: version, length, offset."""
+    """Return `old` with `edit` applied. The edit is a kind followed by its arguments:
+
+    - put, new, append: version, length
+    - cut: length
+    - patch, map: version, length, offset"""
     kind = edit[0]
     if kind == "cut":
         return old[:edit[1]].ljust(edit[1], b"\0")
@@ -68,7 +72,7 @@ def edited(old, edit):
         return data
     if kind == "append":
         return old + data
-    if kind == "map":  # a mapping does not lengthen a file
+    if kind == "map":  # a mapping cannot extend a file
         data = data[:max(0, len(old) - edit[3])]
         return old[:edit[3]] + data + old[edit[3] + len(data):]
     return old[:edit[3]].ljust(edit[3], b"\0") + data + old[edit[3] + len(data):]
@@ -91,7 +95,7 @@ def paths(call):
 
 
 def connected(calls, path):
-    """The path, and those that something was renamed from or to it."""
+    """Return the path, and the paths that renames connect it to."""
     return {path} | {other for call in calls for other in paths(call)
                      if any(related(each, path) for each in paths(call))}
 
@@ -110,9 +114,9 @@ class Model:
                          if call.what == "open" and call.arg[0] == "append"}
 
     def followed(self, call):
-        """The call, and what it is when another client moves a directory of its path just after that was
-        looked up: it means the directory, wherever that is, as on any file system."""
-        found = {call: True}  # in this order
+        """Return the call and its variants for concurrent renames of a parent. As on any file
+        system, a call follows a directory that is moved after its lookup."""
+        found = {call: True}  # used as an ordered set
         if call.what == "close":
             return list(found)
         for move in self.calls:
@@ -126,7 +130,7 @@ class Model:
         return list(found)
 
     def steps(self, call, tree, opens):
-        """The states that a successful call may lead to from this one: (tree, opens)."""
+        """Yield each (tree, opens) that a successful call may produce from this state."""
         entry = tree.get(call.path)
         above = parent(call.path)
         if call.what != "close" and above and above not in tree:
@@ -162,31 +166,35 @@ class Model:
             return
         rest = opens - {opened}
         path = next((path for path, entry in tree.items() if entry[0] == opened[1]), None)
-        if path is None:  # removed, or replaced: so is what was written
+        if path is None:  # removed or replaced, so the written data is discarded
             yield tree, rest
             return
         _, content, mode = tree[path]
         edit = self.calls[call.arg].arg
-        if call.result != "ok" and edit[0] == "put":  # the old content went when it was opened
+        if call.result != "ok" and edit[0] == "put":  # open(2) truncated the old content
             yield {each: tree[each] for each in tree if each != path}, rest
-            yield {**tree, path: (opened[1], None, mode)}, rest  # and the empty file may stay (docs/semantics.md)
-        if call.result != "ok" and edit[0] in ("put", "new"):  # or what there was when the mount was killed
+            # The empty file may remain (docs/semantics.md).
+            yield {**tree, path: (opened[1], None, mode)}, rest
+        # A killed mount may leave partial data.
+        if call.result != "ok" and edit[0] in ("put", "new"):
             data = client.text(edit[1], edit[2])
             half = self.contents.number(data[:len(data) // 2], self.keepers[call.client])
             yield {**tree, path: (opened[1], half, mode)}, rest
-            if path != self.calls[call.arg].path:  # renamed over a file, whose UFS version shows again
+            # Renamed over a file, whose UFS version reappears.
+            if path != self.calls[call.arg].path:
                 for earlier in range(len(self.contents.all)):
                     yield {**tree, path: (opened[1], earlier, mode)}, rest
-        for old in {content, opened[2]}:  # who writes at the same time may win
+        for old in {content, opened[2]}:  # a concurrent writer may win
             new = self.contents.edited(old, edit, self.keepers[call.client])
             yield {**tree, path: (opened[1], new, mode)}, rest
         others = self.contents.data(content)
         if edit[0] in ("put", "new") and opened[2] is None and others and self.was_appended(others):
-            data = client.text(*edit[1:]) + others  # who has made a log has his lines first (docs/semantics.md)
+            # The creator's data precedes other clients' appends (docs/semantics.md).
+            data = client.text(*edit[1:]) + others
             yield {**tree, path: (opened[1], self.contents.number(data, self.keepers[call.client]), mode)}, rest
 
     def was_appended(self, data):
-        """Is it all from those who append?"""
+        """Return true if `data` consists only of appended pieces."""
         return not data or any(data.startswith(text) and self.was_appended(data[len(text):])
                                for text in self.appended)
 
@@ -201,7 +209,7 @@ class Model:
             found.add("EINVAL")
         if inside(call.path, call.arg):
             found.add("ENOTEMPTY")
-        if call.what == "move" and target is not None:  # by the command line, which replaces nothing
+        if call.what == "move" and target is not None:  # the CLI's mv replaces nothing
             found.add("EEXIST")
         if source is not None and target is not None:
             if source[0] is None and target[0] is not None:
@@ -213,7 +221,7 @@ class Model:
         return found
 
     def errors(self, call, tree):
-        """What the call may say in this state instead of succeeding."""
+        """Return the errors that the call may fail with in this state."""
         entry = tree.get(call.path)
         above = parent(call.path)
         found = self.rename_errors(call, tree) if call.what in ("rename", "move") else set()
@@ -223,7 +231,7 @@ class Model:
         if entry is None and call.path:
             return found if creates else found | {"ENOENT"}
         if call.path and entry[0] is not None and entry[1] is None:
-            found.add("ENOENT")  # others need not see it yet
+            found.add("ENOENT")  # it may not be visible to other clients yet
         if call.what == "mkdir" or (call.what == "open" and call.arg[0] == "new"):
             found.add("EEXIST")
         if call.what == "rmdir" and any(inside(path, call.path) for path in tree):
@@ -231,7 +239,7 @@ class Model:
         return found
 
     def shows(self, call, state):
-        """May this state have given the call's answer? (For reads, and for calls that failed.)"""
+        """Return true if this state explains the result of a read or a failed call."""
         tree, opens, _ = state
         entry = tree.get(call.path)
         writers = [each for each in opens if entry is not None and each[1] == entry[0]]
@@ -256,13 +264,13 @@ class Model:
         return any(self.partly(call.result, *change) for change in self.coming(writers, entry))
 
     def holds_content(self, folder, opens):
-        """Is a new content growing in the folder, beside the file as it was opened?"""
+        """Return true if a new version of a file opened in `folder` is being written there."""
         places = connected(self.calls, folder)
         return any(content is not None and parent(self.calls[number].path) in places
                    for number, _, content in opens)
 
     def coming(self, writers, entry):
-        """What those who have the file open are about to make of it: (kind of change, old, new)."""
+        """Yield (kind, old, new) for each pending edit of the file's writers."""
         for number, _, base in writers:
             for content in {base, entry[1]}:
                 old, edit = self.contents.data(content), self.calls[number].arg
@@ -270,7 +278,7 @@ class Model:
 
     @staticmethod
     def partly(seen, kind, old, new):
-        """While somebody writes: as far as he is."""
+        """Return true if `seen` is a possible intermediate state of the edit."""
         if kind in ("put", "new"):
             return new.startswith(seen)
         if kind == "append":
@@ -282,7 +290,7 @@ class Model:
 
 
 class Listing:
-    """What a listing must have, and may have: names that were there all the time, or at times."""
+    """The names that a listing must contain (`always`) and may contain (`ever`)."""
 
     def __init__(self):
         self.always, self.ever, self.missing = None, set(), False
@@ -305,7 +313,7 @@ class Listing:
 
 
 def may_be_another(call, states):
-    """May the file that this close(2) is of have been removed, replaced or changed by others?"""
+    """Return true if other clients may have removed, replaced or changed the file being closed."""
     for tree, opens, _ in states:
         for number, file, content in opens:
             if number == call.arg:
@@ -320,12 +328,14 @@ def frozen(tree, opens, done):
 
 
 def check(calls, keepers, excuse, stale_s):
-    """Returns (violation or None, final states, contents). A violation is a call, and what would have been
-    right. The states are None where nothing can be said. `excuse(call, contents, states)`: may this call have failed
-    for a reason outside the model? Its effect is then open. `stale_s`: how much older answers may be."""
+    """Return (violation or None, final states, contents).
+
+    A violation is (call, expected result). The states are None if the check is inconclusive.
+    `excuse(call, contents, states)` returns true if the call may have failed for a reason outside
+    the model, which leaves its effect undefined. `stale_s` is how stale results may be."""
     model = Model(calls, keepers)
     events = []
-    definite = {}  # of calls that say that nothing was changed: answers like any other
+    definite = {}  # true for reads, and for failures that certainly changed nothing
     for call in calls:
         failed = isinstance(call.result, str) and call.result != "ok"
         definite[call.number] = call.what in READS or (
@@ -342,7 +352,7 @@ def check(calls, keepers, excuse, stale_s):
         call = calls[number]
         if definite[number] and not ends:
             reading[number] = Listing() if call.what == "list" else False
-            look(model, {number: reading[number]}, reading, states)
+            observe(model, {number: reading[number]}, reading, states)
         elif definite[number]:
             seen = reading.pop(number)
             right = seen.agrees(call.result) if call.what == "list" else seen
@@ -353,7 +363,7 @@ def check(calls, keepers, excuse, stale_s):
             new = closure(model, states, changing, [number])
             if len(new) + len(states) > STATES_MAX:
                 return None, None, model.contents
-            look(model, reading, reading, new)
+            observe(model, reading, reading, new)
             states |= new
         else:
             changing.remove(number)
@@ -369,8 +379,8 @@ def check(calls, keepers, excuse, stale_s):
     return None, [(dict(tree), {each[1] for each in opens}) for tree, opens, _ in states], model.contents
 
 
-def look(model, asked, reading, states):
-    """What the calls that read may see in these states."""
+def observe(model, asked, reading, states):
+    """Record what the pending reads in `asked` may observe in these states."""
     for number, seen in asked.items():
         call = model.calls[number]
         if call.what == "list":
@@ -382,7 +392,7 @@ def look(model, asked, reading, states):
 
 
 def closure(model, states, changing, first):
-    """The states that follow when calls that have begun take effect, beginning with `first`."""
+    """Return the new states reachable as pending calls take effect, starting with `first`."""
     found, fresh, allowed = set(), states, first
     while fresh:
         following = set()
@@ -399,7 +409,7 @@ def closure(model, states, changing, first):
 
 
 def brief(value):
-    """A content in a few words: runs of bytes of one version."""
+    """Summarize a value. Content is shown as runs of bytes of one version."""
     if not isinstance(value, bytes):
         return str(sorted(value)) if isinstance(value, frozenset) else str(value)
     runs = []
@@ -415,7 +425,7 @@ def brief(value):
 
 
 def expected(model, call, states, seen):
-    """In words, what would have been right."""
+    """Describe the results that would have been correct."""
     if call.what == "list":
         return f"{sorted(seen.always or ())}, and perhaps {sorted(seen.ever - (seen.always or set()))}"
     found = set()
@@ -443,7 +453,7 @@ def edit(rng, version):
 
 
 def steps(rng, who, count):
-    """What one client does."""
+    """Generate the steps of one client."""
     found = []
     for i in range(count):
         path, other = rng.sample(LEAVES, 2)
@@ -451,10 +461,11 @@ def steps(rng, who, count):
         version = who * 1000 + i + 1
         hold = rng.choice([0, 0, 0.01, 0.1, 0.3])
         chance = rng.random()
-        if chance < 0.1:  # a new file in the place of the old one
+        if chance < 0.1:  # replace a file with a new one
             found += [("unlink", path), ("write", path, ("put", version, rng.choice(SIZES)), 0)]
             continue
-        if chance > 0.9 and who == 0:  # a directory goes elsewhere, while others write there, and comes back
+        # Move a directory away and back while other clients write in it.
+        if chance > 0.9 and who == 0:
             found += [("rename", "d", "e/d"), ("sleep", hold), ("rename", "e/d", "d")]
             continue
         found.append(rng.choice(
@@ -469,7 +480,7 @@ def steps(rng, who, count):
 
 
 def command_steps(rng, who, count):
-    """The same by the command line, which can do less."""
+    """Generate steps for the CLI, which supports fewer operations."""
     usable = [step for step in steps(rng, who, 6 * count)
               if (step[0] in ("read", "list", "unlink") and True not in step) or step[0] == "sleep" or
               (step[0] == "write" and step[2][0] == "put" and "/" not in step[1]) or
@@ -478,7 +489,7 @@ def command_steps(rng, who, count):
 
 
 def store_steps(rng, who, count):
-    """Files of its own names, which the others only read."""
+    """Generate direct UFS changes, to names that the other clients only read."""
     found, there = [], set()
     for i in range(count):
         name = rng.choice(["s1", "s2"])

@@ -1,9 +1,11 @@
-"""What the model test does behind our back: the same few changes in a directory, and in a bucket.
+"""Direct UFS changes for the model test, on a local directory or on a bucket.
 
-Each store is one tree, below `root`. Its calls are those of any other program; what the store refuses is an
-OSError. has(path): is there such a directory? tree() is all that there is: path -> content, None for a directory.
-`hiding`: files in the place of a directory, which shows once they are gone (tree() finds them).
-"""
+Each class represents the tree below `root`, and accesses it as any other program would. A refused
+operation raises OSError. Both provide:
+
+- has(path): true if the directory exists.
+- tree(): the whole tree, as path -> content, or None for a directory.
+- hiding: files that hide a directory of the same name until they are removed. Set by tree()."""
 
 import hashlib
 import hmac
@@ -19,7 +21,7 @@ from pathlib import Path
 import names
 
 
-TEMPORARY = ".alluxio_tmp."  # what is being persisted, until it has its name
+TEMPORARY = ".alluxio_tmp."  # marks a file being persisted, until its final rename
 
 
 class Directory:
@@ -76,21 +78,21 @@ class Directory:
                 place = Path(folder, name)
                 try:
                     found[str(place.relative_to(self.root))] = None if name in folders else place.read_bytes()
-                except FileNotFoundError:  # a worker that persists has renamed it meanwhile
+                except FileNotFoundError:  # a persisting worker has just renamed it
                     return self.tree()
         return found
 
 
 class Bucket:
-    """Below a prefix of a bucket. `env` has S3_ENDPOINT, S3_ACCESS_KEY and S3_SECRET_KEY."""
+    """A prefix of a bucket. `env` holds S3_ENDPOINT, S3_ACCESS_KEY and S3_SECRET_KEY."""
 
     def __init__(self, env, bucket, root=""):
         self.env, self.bucket, self.root = env, bucket, root
         self.host = env["S3_ENDPOINT"].partition("//")[2]
         self.connection = http.client.HTTPConnection(self.host, timeout=60)
         self.hiding = set()
-        self.folders = False  # has the server real ones? They stay when they are empty.
-        self.known = set()  # keys that were there: MinIO lists none below one that is an object itself
+        self.folders = False  # true if the server has real directories, which persist when empty
+        self.known = set()  # keys seen so far; MinIO lists none below a key that is an object
 
     def begin(self, folder):
         store = Bucket(self.env, self.bucket, f"{self.root}{folder}/")
@@ -104,20 +106,20 @@ class Bucket:
         for again in (True, False):
             try:
                 self.connection.request(method, f"{path}?{words}" if words else path, data or None, signed)
-                answer = self.connection.getresponse()
-                body = answer.read()
-                self.folders = (answer.getheader("Server") or "").startswith("SeaweedFS")
+                response = self.connection.getresponse()
+                body = response.read()
+                self.folders = (response.getheader("Server") or "").startswith("SeaweedFS")
                 break
             except (http.client.HTTPException, ConnectionError):
-                self.connection.close()  # the server has hung up in between
+                self.connection.close()  # the server closed the connection
                 if not again:
                     raise
-        if answer.status >= 300:
-            raise OSError(f"{method} {path}: {answer.status} {body[:300]}")
+        if response.status >= 300:
+            raise OSError(f"{method} {path}: {response.status} {body[:300]}")
         return body
 
     def sign(self, method, path, query, data, headers):
-        """AWS signature, version 4."""
+        """Return the headers with an AWS Signature Version 4."""
         now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
         digest = hashlib.sha256(data).hexdigest()
         headers |= {"host": self.host, "x-amz-date": now, "x-amz-content-sha256": digest}
@@ -134,7 +136,7 @@ class Bucket:
             f"Signature={hmac.digest(key, text.encode(), 'sha256').hex()}")}
 
     def keys(self, prefix=""):
-        """Below the root, in order."""
+        """Return the sorted keys below the root."""
         found, more = [], ()
         while True:
             text = self.ask("GET", query=[("list-type", "2"), ("prefix", self.root + prefix), *more]).decode()
@@ -151,7 +153,7 @@ class Bucket:
     def below(self, path):
         return [key for key in self.keys(path) if key == path or key.startswith(f"{path}/")]
 
-    def is_there(self, key):
+    def exists(self, key):
         try:
             self.ask("HEAD", self.root + key)
         except OSError:
@@ -172,7 +174,7 @@ class Bucket:
         self.ask("PUT", f"{self.root}{path}/")
 
     def rename(self, path, to):
-        """As `aws s3 mv --recursive`: one object after the other, over what is there."""
+        """Move objects one by one, overwriting the targets, like `aws s3 mv --recursive`."""
         for key in self.below(path):
             source = urllib.parse.quote(f"/{self.bucket}/{self.root}{key}")
             self.ask("PUT", self.root + to + key[len(path):], headers=[("x-amz-copy-source", source)])
@@ -181,7 +183,7 @@ class Bucket:
 
     def has(self, path):
         if self.folders:
-            return self.is_there(f"{path}/")
+            return self.exists(f"{path}/")
         return b"<Key>" in self.ask("GET", query=[("list-type", "2"), ("max-keys", "1"),
                                                   ("prefix", f"{self.root}{path}/")])
 
@@ -193,7 +195,7 @@ class Bucket:
             yield from self.real_folders(below)
 
     def tree(self):
-        """As docs/ufs.md says that a bucket is a tree."""
+        """Return the bucket as a tree, by the rules in docs/ufs.md."""
         keys, found = self.keys(), {}
         self.hiding = set()
         for key in keys:
@@ -209,6 +211,6 @@ class Bucket:
         if self.folders:
             found |= dict.fromkeys(self.real_folders())
         for key in self.known - set(keys):
-            if self.is_there(key):
+            if self.exists(key):
                 self.hiding.update(path for path in found if found[path] is not None and key.startswith(f"{path}/"))
         return found
