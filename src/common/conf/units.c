@@ -12,10 +12,14 @@ struct unit {
     int64_t factor;
 };
 
+/* All are powers of 1024, as in Alluxio. In Kubernetes only "Gi" is; its "G" is 10^9. */
 static const struct unit byte_units[] = {
-    {"", 1},           {"b", 1},          {"k", 1ll << 10},  {"kb", 1ll << 10}, {"m", 1ll << 20},
-    {"mb", 1ll << 20}, {"g", 1ll << 30},  {"gb", 1ll << 30}, {"t", 1ll << 40},  {"tb", 1ll << 40},
-    {"p", 1ll << 50},  {"pb", 1ll << 50}, {NULL, 0},
+    {"", 1},           {"b", 1},           {"k", 1ll << 10}, {"kb", 1ll << 10},
+    {"ki", 1ll << 10}, {"kib", 1ll << 10}, {"m", 1ll << 20}, {"mb", 1ll << 20},
+    {"mi", 1ll << 20}, {"mib", 1ll << 20}, {"g", 1ll << 30}, {"gb", 1ll << 30},
+    {"gi", 1ll << 30}, {"gib", 1ll << 30}, {"t", 1ll << 40}, {"tb", 1ll << 40},
+    {"ti", 1ll << 40}, {"tib", 1ll << 40}, {"p", 1ll << 50}, {"pb", 1ll << 50},
+    {"pi", 1ll << 50}, {"pib", 1ll << 50}, {NULL, 0},
 };
 
 static const struct unit time_units[] = {
@@ -85,7 +89,9 @@ enum alx_code conf_parse_bytes(const char *text, int64_t *out, struct alx_error 
 {
     if (!parse_quantity(text, byte_units, out)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
-                        "\"%s\" is not a size: write a number and B, KB, MB, GB, TB or PB", text);
+                        "\"%s\" is not a size: write a number and B, KB, MB, GB, TB or PB "
+                        "(or Ki, Mi, Gi, Ti, Pi)",
+                        text);
     }
     return ALX_OK;
 }

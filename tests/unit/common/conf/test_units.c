@@ -44,6 +44,11 @@ static void size_units_are_powers_of_1024(void **state)
     expect_parsed(conf_parse_bytes, ".5kb", 512);
     expect_parsed(conf_parse_bytes, "2Tb", 2ll << 40);
     expect_parsed(conf_parse_bytes, "1PB", 1ll << 50);
+    expect_parsed(conf_parse_bytes, "3Ki", 3 << 10);
+    expect_parsed(conf_parse_bytes, "512MiB", 512 << 20);
+    expect_parsed(conf_parse_bytes, "4Gi", 4ll << 30);
+    expect_parsed(conf_parse_bytes, "1.5TiB", 3ll << 39);
+    expect_parsed(conf_parse_bytes, "2Pi", 2ll << 50);
     expect_parsed(conf_parse_bytes, " 7mb ", 7 << 20);
     expect_parsed(conf_parse_bytes, "-1", -1);
     expect_parsed(conf_parse_bytes, "9223372036854775807", INT64_MAX);
