@@ -12,6 +12,8 @@
 #include "cli/cli.h"
 #include "client/status/client_conf.h"
 #include "common/base/log.h"
+#include "common/base/revision.h"
+#include "common/base/version.h"
 
 static int run(const struct conf_args *args, const struct cli_command *command, int argc,
                char **argv)
@@ -56,9 +58,14 @@ int main(int argc, char **argv)
     if (conf_parse_args(&argc, argv, &args, &err) != ALX_OK) {
         return cli_fail(&err);
     }
-    command = cli_choose(&argc, &argv, &result);
-    if (command != NULL) {
-        result = run(&args, command, argc, argv);
+    if (argc == 2 && strcmp(argv[1], "--version") == 0) {
+        version_print("alluxio", ALLUXD_REVISION);
+        result = 0;
+    } else {
+        command = cli_choose(&argc, &argv, &result);
+        if (command != NULL) {
+            result = run(&args, command, argc, argv);
+        }
     }
     free(args.overrides);
     if (fflush(stdout) != 0 && result == 0) {

@@ -1,5 +1,6 @@
 alx_library(alx_fuse alx_client PkgConfig::fuse3 PkgConfig::liburing)
 alx_program(alluxio-fuse alx_fuse)
+add_dependencies(alluxio-fuse revision)
 
 # mount(8) looks for a helper of this name for /etc/fstab entries of type alluxio-fuse.
 install(CODE "

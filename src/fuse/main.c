@@ -28,6 +28,8 @@
 #include "common/base/log.h"
 #include "common/base/log_file.h"
 #include "common/base/path.h"
+#include "common/base/revision.h"
+#include "common/base/version.h"
 #include "common/conf/log_limits.h"
 #include "fuse/kernel/watchdog.h"
 #include "fuse/mount_list.h"
@@ -43,6 +45,7 @@ static const char usage_text[] =
     "       alluxio-fuse umount|unmount [-f] [-w seconds] <mount point>\n"
     "       alluxio-fuse stat                        list each mount's PID, mount point and path\n"
     "       alluxio-fuse --validate-conf             check the mount settings\n"
+    "       alluxio-fuse --version                   print the version\n"
     "       alluxio-fuse <Alluxio path> <mount point> [-o options]     as in /etc/fstab:\n"
     "         /data  /mnt/data  fuse.alluxio-fuse  conf_dir=/etc/alluxio,allow_other,_netdev  0 0\n"
     "  -n  stay in the foreground\n"
@@ -644,6 +647,9 @@ int main(int argc, char **argv)
         result = 0;
     } else if (argc < 2) {
         result = print_usage();
+    } else if (argc == 2 && strcmp(argv[1], "--version") == 0) {
+        version_print("alluxio-fuse", ALLUXD_REVISION);
+        result = 0;
     } else if (strcmp(argv[1], "mount") == 0) {
         result = mount_main(&command, argc - 1, argv + 1);
     } else if (strcmp(argv[1], "umount") == 0 || strcmp(argv[1], "unmount") == 0) {

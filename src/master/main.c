@@ -16,6 +16,7 @@
 #include "common/base/log.h"
 #include "common/base/log_kept.h"
 #include "common/base/revision.h"
+#include "common/base/version.h"
 #include "common/conf/log_limits.h"
 #include "common/metrics/metrics.h"
 #include "common/ufs/ufs.h"
@@ -31,7 +32,8 @@ static const char usage[] =
     "  --format        create an empty journal, deleting the existing one\n"
     "  --read-journal  dump the journal as JSON lines [--start N] [--end N] [--output FILE]\n"
     "  --rescue        continue as the only master after losing the majority [--force]\n"
-    "  --validate-conf report settings that prevent a master from starting\n";
+    "  --validate-conf report settings that prevent a master from starting\n"
+    "  --version       print the version\n";
 
 enum action { SERVE, FORMAT, READ_JOURNAL, RESCUE, VALIDATE };
 
@@ -279,6 +281,11 @@ int main(int argc, char **argv)
     daemon_init("alluxio-master");
     if (conf_parse_args(&argc, argv, &args, &err) != ALX_OK) {
         return print_failure(&err);
+    }
+    if (argc == 2 && strcmp(argv[1], "--version") == 0) {
+        version_print("alluxio-master", ALLUXD_REVISION);
+        free(args.overrides);
+        return EXIT_SUCCESS;
     }
     wrong = parse_arguments(argc, argv, &arguments);
     if (wrong != NULL) {

@@ -15,6 +15,7 @@
 #include "common/base/log.h"
 #include "common/base/log_kept.h"
 #include "common/base/revision.h"
+#include "common/base/version.h"
 #include "common/conf/log_limits.h"
 #include "common/metrics/metrics.h"
 #include "common/rpc/client/master_link.h"
@@ -23,11 +24,12 @@
 #include "worker/worker.h"
 
 static const char usage[] =
-    "usage: alluxio-worker [-C DIR] [-Dkey=value]... [--format | --validate-conf]\n"
+    "usage: alluxio-worker [-C DIR] [-Dkey=value]... [--format | --validate-conf | --version]\n"
     "  -C DIR        directory of alluxio-site.properties\n"
     "  -Dkey=value   set a property\n"
     "  --format      empty the storage directories (what is cached only there is lost) and exit\n"
-    "  --validate-conf  report settings that keep a worker from starting, and exit\n";
+    "  --validate-conf  report settings that keep a worker from starting, and exit\n"
+    "  --version     print the version and exit\n";
 
 struct run_state {
     struct worker *_Atomic worker; /* set once started */
@@ -118,6 +120,11 @@ int main(int argc, char **argv)
     daemon_init("alluxio-worker");
     if (conf_parse_args(&argc, argv, &args, &err) != ALX_OK) {
         return print_failure(&err);
+    }
+    if (argc == 2 && strcmp(argv[1], "--version") == 0) {
+        version_print("alluxio-worker", ALLUXD_REVISION);
+        free(args.overrides);
+        return EXIT_SUCCESS;
     }
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "-h") == 0 || strcmp(argv[i], "--help") == 0) {

@@ -1,1 +1,3 @@
 alx_library(alx_base PkgConfig::libprotobuf-c)
+set_source_files_properties(version.c PROPERTIES
+    COMPILE_DEFINITIONS ALLUXD_RELEASE="${PROJECT_VERSION}")
