@@ -84,6 +84,7 @@ int cli_raft(struct cli *cli, int argc, char **argv);
 int cli_complete(struct cli *cli, int argc, char **argv);
 int cli_man(struct cli *cli, int argc, char **argv);
 int cli_log_level(struct cli *cli, int argc, char **argv);
+int cli_status(struct cli *cli, int argc, char **argv);
 int cli_validate_env(struct cli *cli, int argc, char **argv);
 int cli_run_tests(struct cli *cli, int argc, char **argv);
 /* Run the benchmark in the command's @own. */

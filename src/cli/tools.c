@@ -104,8 +104,13 @@ const struct cli_command cli_tool_commands[] = {
      cli_run_tests},
     {"runUfsIOTest", stress_ufs_test_usage, "Alias for 'alluxio stress ufs'.", cli_run_stress,
      .own = &stress_ufs},
+    {"status", "status [--json]",
+     "Summarizes the cluster and lists its problems, as the master's web page does. Exit codes: 0 "
+     "healthy; 2 errors or warnings; 3 no leader, or no master reachable; 255 failed.",
+     cli_status},
     {"version", "version [-r|--revision] [<digits>]",
-     "Prints the version. -r adds the commit hash, optionally shortened to <digits>.", run_version,
-     .without_conf = true},
+     "Prints the Alluxio version that Alluxd is compatible with. -r adds the commit hash, "
+     "optionally shortened to <digits>. 'alluxio --version' prints Alluxd's own version.",
+     run_version, .without_conf = true},
     {NULL, NULL, NULL, NULL},
 };

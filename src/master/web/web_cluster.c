@@ -552,10 +552,12 @@ int web_overview(void *context, const struct web_request *request, struct web_re
     struct namespace_counts counts;
     struct journal_status status;
     struct journal *journal = web_journal(web, &status);
+    uint64_t unpersisted;
     json_t *overview;
 
     namespace_rdlock(master->ns);
     namespace_counts(master->ns, &counts);
+    unpersisted = namespace_set_count(master->ns, NAMESPACE_TO_BE_PERSISTED);
     namespace_rdunlock(master->ns);
     overview = json_pack(
         "{s:b, s:o, s:o, s:o, s:s, s:s, s:o, s:I, s:o, s:o}", "debug", 0, "masterNodeAddress",
@@ -571,6 +573,8 @@ int web_overview(void *context, const struct web_request *request, struct web_re
     }
     (void)json_object_set_new(overview, "silentWorkerNodes",
                               json_integer(web_silent_workers(master)));
+    (void)json_object_set_new(overview, "filesToBePersisted",
+                              json_integer((json_int_t)unpersisted));
     return web_reply(answer, overview);
 }
 
