@@ -22,7 +22,8 @@ def usages(alluxio):
     """Return {command: the rest of its usage}, parsed from the help output."""
     found = {}
     for family in ("", *FAMILIES):
-        for line in run(alluxio, *family.split(), "help").splitlines():
+        text = run(alluxio, *family.split(), "help")
+        for line in re.sub(r"\n {12}(?=\S)", " ", text).splitlines():  # joins wrapped usages
             match = re.match(r"    alluxio ((?:[A-Za-z][\w-]*(?: |$))+)(.*)", line)
             if match and not line.endswith(" COMMAND"):
                 found[match[1].strip()] = match[2]

@@ -111,46 +111,6 @@ bool cli_is_help_word(const char *word)
     return strcmp(word, "help") == 0 || strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0;
 }
 
-/* Print the commands of @family, which is invoked as @path. */
-static void print_commands(const struct cli_command *family, const char *path)
-{
-    struct cli_list list;
-
-    cli_list(family, &list);
-    for (size_t i = 0; i < list.count; i++) {
-        const struct cli_command *command = list.all[i];
-
-        if (command->commands != NULL && family == &cli_alluxio) {
-            printf("    %s %s COMMAND\n        %s See 'alluxio %s help'.\n", path, command->name,
-                   command->description, command->name);
-        } else if (command->commands != NULL) {
-            char own[CLI_NAME_BYTES];
-
-            (void)snprintf(own, sizeof(own), "%s %s", path, command->name);
-            print_commands(command, own);
-        } else {
-            printf("    %s %s\n        %s\n", path, command->usage, command->description);
-        }
-    }
-}
-
-void cli_print_help(const struct cli_command *command, const char *path)
-{
-    if (command->commands == NULL) {
-        const char *last = strrchr(path, ' ');
-
-        printf("Usage: %.*s%s\n%s\n", (int)(last + 1 - path), path, command->usage,
-               command->description);
-        return;
-    }
-    printf("Usage: %s %sCOMMAND [arguments]\n", path,
-           command == &cli_alluxio ? "[-C <conf dir>] [-Dkey=value] " : "");
-    print_commands(command, path);
-    if (command->description != NULL) {
-        printf("%s\n", command->description);
-    }
-}
-
 /* --- One command --- */
 
 const char *cli_unknown(const struct cli_command *family, const char *path, const char *word,
