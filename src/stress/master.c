@@ -19,8 +19,8 @@
       "SetAttribute|RenameFile|DeleteFile|CreateDeleteFile|CRURD|CreateTree|LoadMetadata",         \
       "mOperation", NULL,                                                                          \
       "operation to measure. CreateFile creates the files for the others; CreateTree creates the " \
-      "subtrees that LoadMetadata syncs with the UFS; CRURD is create, read, update, read, delete" \
-      "compares with its store, a subtree at a time; CRURD is create, read, update, read, delete") \
+      "subtrees that LoadMetadata syncs with the UFS; CRURD is create, read, update, read, "       \
+      "delete")                                                                                    \
     P(COUNT, "threads", "=<n>", "mThreads", "256", "number of threads (256)")                      \
     P(COUNT, "clients", "=<n>", "mClients", "1", "number of clients that the threads share (1)")   \
     P(COUNT, "target-throughput", "=<n>", "mTargetThroughput", "1000",                             \

@@ -802,7 +802,8 @@ def test_large_copies_keep_every_byte(node, fs, tmp_path):
     "stress client -h", "fs chmod -h"])
 def test_help_is_no_error(node, command):
     out = node.alluxio(*command.split())
-    assert out.stdout.startswith("Usage: alluxio ") and "nknown" not in out.stdout and out.stderr == ""
+    assert out.stdout.startswith("Usage: alluxio ") and out.stderr == ""
+    assert not re.search("unknown (command|option)|Unrecognized", out.stdout, re.I)
 
 
 def test_help_names_the_options(node):
