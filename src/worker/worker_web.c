@@ -26,7 +26,7 @@ static const struct web_line lines[LINES] = {
     [LINE_WRITTEN] = {"Written", "bytes", true},
     [LINE_BLOCKS] = {"Blocks read", "", true},
     [LINE_USED] = {"Cache used", "percent", false},
-    [LINE_HITS] = {"Cache hits", "percent", false},
+    [LINE_HITS] = {"Recent cache hits (sampled)", "percent", false},
     [LINE_EXPECTED] = {"Cache hits expected", "percent", false},
 };
 

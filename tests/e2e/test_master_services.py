@@ -297,6 +297,8 @@ def test_client_and_worker_metrics_are_aggregated(node, root):
         metric("Worker", "BytesWrittenDomain", 6000),
         metric("Worker", "BytesReadPerUfs", 40, UFS="%2Fdata"),
         metric("Worker", "BytesReadPerUfs", 10, UFS="s3:%2F%2Fb"),
+        metric("Worker", "CacheHitsPerPath", 9, PATH="%2F"),
+        metric("Worker", "CacheMissesPerPath", 1, PATH="%2Fdata"),
         metric("Worker", "ActiveRpcReadCount", 3)])
     root.call("BlockMasterWorkerService", "BlockHeartbeat", request=request)
     values = metrics()
@@ -307,7 +309,7 @@ def test_client_and_worker_metrics_are_aggregated(node, root):
     assert values["Cluster.BytesReadUfsAll"].doubleValue == 50
     assert values["Cluster.BytesReadPerUfs.UFS:%2Fdata"].doubleValue == 40
     assert values["Cluster.ActiveRpcReadCount"].doubleValue == 3
-    assert values["Cluster.CacheHitRate"].doubleValue == 0.75
+    assert values["Cluster.CacheHitRate"].doubleValue == 0.9  # whatever was read from a UFS
     assert values["Cluster.RegisterClients"].doubleValue == 2
     assert values["Cluster.Workers"].doubleValue == 1
     assert values["Cluster.CapacityTotal"].doubleValue == 1 << 30
@@ -316,6 +318,7 @@ def test_client_and_worker_metrics_are_aggregated(node, root):
     heartbeat("app-1", metric("Client", "BytesWrittenLocal", 7))
     page = web_json(node.web_port, "master/webui_metrics")
     assert (page["totalBytesWrittenLocal"], page["totalBytesWrittenRemote"]) == ("7B", "9B")
+    assert (page["cacheHits"], page["cacheMisses"]) == (9, 1)
     for user in ("alice", "bob", "alice"):
         channel = Channel(node.master_address, user)
         fails(NOT_FOUND, channel.call, "FileSystemMasterClientService", "GetStatus", path="/absent")

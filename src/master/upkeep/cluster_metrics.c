@@ -152,12 +152,11 @@ static int64_t total_of(const char *name)
 
 double cluster_metrics_hit_rate(void)
 {
-    double all = (double)(total_of("BytesReadLocal") + total_of("BytesReadDomain") +
-                          total_of("BytesReadRemote") + total_of("BytesReadDirect"));
-    double from_ufs = (double)total_of("BytesReadUfsAll");
+    double hits = (double)total_of("CacheHits");
+    double reads = hits + (double)total_of("CacheMisses");
 
-    /* A worker may read more from the UFS than clients requested. */
-    return all <= 0 || from_ufs >= all ? 0 : 1 - from_ufs / all;
+    /* Not derived from the bytes read from a UFS: those include loads and readahead. */
+    return reads > 0 ? hits / reads : 0;
 }
 
 int64_t cluster_metrics_ufs_calls(const char *uri)
@@ -210,8 +209,8 @@ void cluster_metrics_init(const struct clock *clock)
                             read_throughput, &sums[i]);
         }
     }
-    metric_real_fn("Cluster.CacheHitRate",
-                   "Fraction of the bytes read that did not come from a UFS", read_hit_rate, NULL);
+    metric_real_fn("Cluster.CacheHitRate", "Fraction of reads that were cache hits", read_hit_rate,
+                   NULL);
     metric_gauge_fn("Cluster.RegisterClients", "Clients that reported in the last minute",
                     read_clients, NULL);
     atomic_store(&cluster.cleared_ms, clock_mono_ms(clock));

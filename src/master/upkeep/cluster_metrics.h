@@ -22,7 +22,8 @@ void cluster_metrics_add(const char *instance, Alluxio__Grpc__Metric *const *met
 /* Record a client's report. @source is its application ID. */
 void cluster_metrics_client_seen(const char *source);
 
-/* Return the fraction of bytes read that came from caches, or 0 before any read. */
+/* Return the fraction of reads that were cache hits, or 0 before any read. This is the total of the
+ * rows of `fsadmin report cache`. */
 double cluster_metrics_hit_rate(void);
 /* Return the number of calls that workers have started on the UFS at @uri, or on all UFSs if out of
  * memory. */

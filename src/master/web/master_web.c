@@ -19,7 +19,7 @@ static const struct web_line lines[LINES] = {
     [LINE_MISSED] = {"Read from the UFS", "bytes", true, REPORTS_MS},
     [LINE_WRITTEN] = {"Written", "bytes", true, REPORTS_MS},
     [LINE_RPCS] = {"File operations", "", true},
-    [LINE_HITS] = {"Cache hits", "percent", false},
+    [LINE_HITS] = {"Cache hit rate", "percent", false},
     [LINE_USED] = {"Cache used", "percent", false},
 };
 

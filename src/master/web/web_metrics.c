@@ -179,6 +179,9 @@ int web_shown_metrics(void *context, const struct web_request *request, struct w
         "timeSeriesMetrics", web_series_json(web->site.series));
 
     (void)request;
+    (void)json_object_update_new(
+        page, json_pack("{s:I, s:I}", "cacheHits", (json_int_t)value(metrics, "Cluster.CacheHits"),
+                        "cacheMisses", (json_int_t)value(metrics, "Cluster.CacheMisses")));
     add_sums(page, metrics);
     add_journal(page, metrics, web->master->conf);
     json_decref(metrics);

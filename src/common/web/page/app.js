@@ -189,6 +189,11 @@ const masterTable = (masters) => table(["Master", "Role", "State", ">Lag"], mast
     h("td", {class: "number"}, !one.known || !one.reachable ? "" : h("span", {class: one.lag > 1000 ? "soon" : null},
         one.lag === 0 ? "0" : `${number(one.lag)} entries`)))), "No masters known yet.");
 
+const hitRateCard = (hits, reads) => card("Cache hit rate",
+    h("div", {class: "figure"}, reads > 0 ? `${(100 * hits / reads).toFixed(1)} %` : "-"),
+    h("div", {class: "faint small"},
+        reads > 0 ? `${number(hits)} of ${number(reads)} reads` : "no reads counted by this master"));
+
 const masterPages = {
     async overview() {
         const [data, figures] = await Promise.all([fetchApi(overview), fetchApi("webui_metrics")]);
@@ -201,6 +206,7 @@ const masterPages = {
                 h("div", {class: "cards"},
                     card("Cache", h("div", {class: "figure"}, bytes(data.usedBytes), h("small", null, ` of ${bytes(data.capacityBytes)}`)),
                         meter(used, "Cache used"), h("span", {class: "faint small"}, `${used} % used`)),
+                    hitRateCard(figures.cacheHits, figures.cacheHits + figures.cacheMisses),
                     card("Workers", h("a", {class: "figure", href: "#/workers"}, number(Number(data.liveWorkerNodes) - data.silentWorkerNodes), h("small", null, " up")),
                         h("div", {class: data.lostWorkerNodes + data.silentWorkerNodes > 0 ? "bad" : "faint small"},
                             [data.lostWorkerNodes > 0 && `${data.lostWorkerNodes} lost`,
