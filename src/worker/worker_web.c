@@ -177,16 +177,16 @@ static int serve_overview(void *context, const struct web_request *request,
     (void)request;
     return web_reply(
         answer,
-        json_pack("{s:b, s:o, s:o, s:I, s:I, s:{s:o, s:o, s:o}, s:o, s:o, s:s, s:s, s:I, s:o}",
+        json_pack("{s:b, s:o, s:o, s:I, s:I, s:{s:o, s:o, s:I, s:o}, s:o, s:o, s:s, s:s, s:I, s:o}",
                   "debug", 0, "capacityBytes", web_size((int64_t)usage.capacity_bytes), "usedBytes",
                   web_size((int64_t)usage.used_bytes), "capacity", (json_int_t)usage.capacity_bytes,
                   "used", (json_int_t)usage.used_bytes, "workerInfo", "workerAddress",
                   address_text(worker), "startTime", web_date(worker->conf, web->start_ms),
-                  "uptime", web_duration(now_ms - web->start_ms), "usageOnTiers",
-                  tiers_list(worker), "storageDirs", dirs_list(worker), "version", ALLUXD_VERSION,
-                  "revision", daemon_revision(), "cachedFiles",
-                  (json_int_t)store_file_count(worker->store), "blockCount",
-                  json_sprintf("%zu", store_block_count(worker->store))));
+                  "startTimeMs", (json_int_t)web->start_ms, "uptime",
+                  web_duration(now_ms - web->start_ms), "usageOnTiers", tiers_list(worker),
+                  "storageDirs", dirs_list(worker), "version", ALLUXD_VERSION, "revision",
+                  daemon_revision(), "cachedFiles", (json_int_t)store_file_count(worker->store),
+                  "blockCount", json_sprintf("%zu", store_block_count(worker->store))));
 }
 
 static int serve_metrics(void *context, const struct web_request *request,

@@ -265,6 +265,8 @@ static void add_condition(json_t *info, const struct ufs_condition *found)
     (void)json_object_set_new(info, "ufsCapacityBytes", web_size(found->total_bytes));
     (void)json_object_set_new(info, "ufsUsedBytes", web_size(found->used_bytes));
     (void)json_object_set_new(info, "usedSpacePercent", json_integer(used));
+    (void)json_object_set_new(info, "spaceBytes",
+                              web_used_of(found->total_bytes, found->used_bytes));
     (void)json_object_set_new(info, "spaceKnown", json_boolean(found->total_bytes >= 0));
     (void)json_object_set_new(
         info, "error", found->error.code == ALX_OK ? json_null() : web_text(found->error.message));
@@ -542,6 +544,7 @@ static void add_space(json_t *overview, const struct master *master)
                   json_sprintf("%" PRIu64, totals.replicas), "diskCapacity", web_size(total),
                   "diskUsedCapacity", web_size(used), "diskFreeCapacity",
                   web_size(total < 0 ? -1 : total - used)));
+    (void)json_object_set_new(overview, "diskBytes", web_used_of(total, used));
 }
 
 int web_overview(void *context, const struct web_request *request, struct web_response *answer)
@@ -568,6 +571,7 @@ int web_overview(void *context, const struct web_request *request, struct web_re
         web_problems(web));
     add_journal(overview, &status);
     add_space(overview, master);
+    (void)json_object_set_new(overview, "startTimeMs", json_integer((json_int_t)master->start_ms));
     if (web_count(request, "configCheck", 1) != 0) {
         web_add_conf_check(overview, web->master);
     }

@@ -59,14 +59,15 @@ static json_t *file_json(const struct conf *conf, const struct cached_file *file
     const struct inode_view *inode = &file->inode;
     char mode[12];
 
-    return json_pack("{s:o, s:o, s:o, s:b, s:b, s:i, s:o, s:I, s:o, s:o, s:s, s:o, s:b}", "name",
-                     web_text(strrchr(file->path, '/') + 1), "absolutePath", web_text(file->path),
-                     "urlPath", web_url_text(file->path), "isDirectory", 0, "inAlluxio", 1,
-                     "inAlluxioPercentage", 100, "size", web_size((int64_t)inode->length_bytes),
-                     "sizeBytes", (json_int_t)inode->length_bytes, "owner", web_text(file->owner),
-                     "group", web_text(file->group), "mode", format_mode(inode->mode, false, mode),
-                     "modificationTime", web_date(conf, times_to_ms(inode->modification_ns)),
-                     "pinned", (int)inode->pinned);
+    return json_pack(
+        "{s:o, s:o, s:o, s:b, s:b, s:i, s:o, s:I, s:o, s:o, s:s, s:o, s:I, s:b}", "name",
+        web_text(strrchr(file->path, '/') + 1), "absolutePath", web_text(file->path), "urlPath",
+        web_url_text(file->path), "isDirectory", 0, "inAlluxio", 1, "inAlluxioPercentage", 100,
+        "size", web_size((int64_t)inode->length_bytes), "sizeBytes",
+        (json_int_t)inode->length_bytes, "owner", web_text(file->owner), "group",
+        web_text(file->group), "mode", format_mode(inode->mode, false, mode), "modificationTime",
+        web_date(conf, times_to_ms(inode->modification_ns)), "modificationTimeMs",
+        (json_int_t)times_to_ms(inode->modification_ns), "pinned", (int)inode->pinned);
 }
 
 /* Collect up to @max cached files, sorted by path, and return their number. */

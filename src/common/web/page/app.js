@@ -74,6 +74,19 @@ function bytes(count) {
 }
 const number = (count) => Number(count).toLocaleString("en-US", {maximumFractionDigits: count < 10 ? 1 : 0});
 
+const usedOf = ({used, total}) => `${bytes(used)} of ${bytes(total)}`;
+
+// Format a time as ISO 8601 in the browser's zone: "2026-12-26T14:40:22+01:00".
+function date(ms) {
+    const east = -new Date(ms).getTimezoneOffset(); // minutes
+    const local = new Date(ms + east * 60000);
+    if (Number.isNaN(local.getTime())) return "unknown"; // a client may set any modification time
+    const offset = new Date(Math.abs(east) * 60000).toISOString().slice(11, 16);
+    const zone = east === 0 ? "Z" : (east > 0 ? "+" : "-") + offset;
+    return local.toISOString().replace(/\.\d+Z$/, zone);
+}
+const timeOfDay = (ms) => date(ms).slice(11, 19);
+
 function ago(seconds) {
     if (seconds < 2) return "now";
     if (seconds < 120) return `${Math.round(seconds)} s ago`;
@@ -127,8 +140,9 @@ function chart(line) {
     const way = points.length > 1 ? "M" + points.map(place).join("L") : `M0 ${place(points[0]).split(" ")[1]}H600`;
     const last = points[points.length - 1];
     const value = h("span", {class: "figure"}, text(last.y));
-    const when = h("span", {class: "faint small"},
-        line.unit === "percent" ? `last ${lasting(span) === "0 min" ? "minute" : lasting(span)}` : `peak ${text(highest)}`);
+    const peak = `peak ${text(highest)}`;
+    const when = h("span", {class: "faint small"}, peak);
+    const ticks = points.length > 1 ? [first, first + span / 2, last.x] : [first];
     return h("section", {class: "card chart"}, h("h2", null, line.id), h("div", {class: "split"}, value, when),
         h("svg", {
             viewBox: "0 0 600 120", preserveAspectRatio: "none", role: "img",
@@ -138,15 +152,17 @@ function chart(line) {
                 const near = points[Math.round((event.clientX - box.left) / box.width * (points.length - 1))] || last;
                 const split = event.currentTarget.previousSibling;
                 split.firstChild.textContent = text(near.y);
-                split.lastChild.textContent = new Date(near.x).toLocaleTimeString();
+                split.lastChild.textContent = timeOfDay(near.x);
             },
             onpointerleave: (event) => {
                 const split = event.currentTarget.previousSibling;
                 split.firstChild.textContent = text(last.y);
-                split.lastChild.textContent = "";
+                split.lastChild.textContent = peak;
             },
         }, h("line", {class: "grid", x1: 0, x2: 600, y1: 118, y2: 118}), h("line", {class: "grid", x1: 0, x2: 600, y1: 6, y2: 6}),
-        h("path", {class: "area", d: `${way}V118H0Z`}), h("path", {class: "curve", d: way})));
+        h("path", {class: "area", d: `${way}V118H0Z`}), h("path", {class: "curve", d: way})),
+        h("div", {class: "split faint small"},
+            ticks.map((ms) => h("span", {title: date(ms)}, timeOfDay(ms)))));
 }
 
 // --- API requests ---
@@ -220,9 +236,9 @@ const masterPages = {
                     .map((name) => byName[name] && chart(byName[name]))),
                 data.storageTierInfos.length > 0 && wide(h("h2", null, "Tiers"), data.storageTierInfos.map(tier)),
                 wide(h("h2", null, "Masters"), masterTable(data.masters)),
-                wide(facts([["Address", shown(data.masterNodeAddress)], ["Started", data.startTime],
-                    ["Cluster", data.clusterId], data.diskCapacity !== "-1B"
-                    && ["Root UFS", `${data.diskUsedCapacity} of ${data.diskCapacity} used`]])),
+                wide(facts([["Address", shown(data.masterNodeAddress)], ["Started", date(data.startTimeMs)],
+                    ["Cluster", data.clusterId], data.diskBytes.total >= 0
+                    && ["Root UFS", `${usedOf(data.diskBytes)} used`]])),
             ],
         };
     },
@@ -300,7 +316,7 @@ const masterPages = {
                         one.readOnly && ", read-only", one.shared && ", shared")),
                     h("td", {class: "name"}, one.error ? h("span", {class: "bad"}, shown(one.error)) : h("span", {class: "good"}, "Reachable")),
                     h("td", null, one.spaceKnown ? [meter(one.usedSpacePercent, `${one.ufsUri} used`),
-                        h("span", {class: "small faint"}, `${one.ufsUsedBytes} of ${one.ufsCapacityBytes}`)]
+                        h("span", {class: "small faint"}, usedOf(one.spaceBytes))]
                         : h("span", {class: "faint"}, "Not reported")),
                     h("td", {class: "optional small"}, Object.entries(one.properties).map(([key, value]) =>
                         h("div", null, `${shown(key)}=${shown(value)}`))))), "No UFS is mounted.")),
@@ -330,7 +346,7 @@ const masterPages = {
                 h("span", {class: "small faint"}, `${outOf(one.files, one.filesTotal, number)} files, ${outOf(one.bytes, one.bytesTotal, bytes)}`),
                 one.filesFailed > 0 && h("div", {class: "small bad"}, `${number(one.filesFailed)} failed`)),
             h("td", {class: "optional"}, shown(one.user)),
-            h("td", {class: "optional plain"}, one.startTime.replace(/:\d{3}$/, "")));
+            h("td", {class: "optional plain"}, date(one.startTimeMs)));
         return {
             view: [
                 h("h1", null, "Jobs"),
@@ -369,7 +385,7 @@ const workerPages = {
                         meter(used, "Cache used"), h("span", {class: "faint small"}, `${used} % used`)),
                     card("Cached files", h("a", {class: "figure", href: "#/files"}, number(data.cachedFiles))),
                     card("This worker", facts([["Address", shown(data.workerInfo.workerAddress)],
-                        ["Started", data.workerInfo.startTime], ["Version", data.version]]))),
+                        ["Started", date(data.workerInfo.startTimeMs)], ["Version", data.version]]))),
                 h("div", {class: "cards charts"}, figures.timeSeriesMetrics.slice(0, 3).map(chart)),
                 wide(h("h2", null, "Tiers"), data.usageOnTiers.map(tier)),
                 wide(h("h2", null, "Storage directories"), table(["Directory", "Tier", ">Size", "State"],
@@ -491,7 +507,7 @@ const files = (all, empty) => table(["Name", ">Size", "Cache", "?Mode", "?Owner"
         one.mountPoint && h("span", {class: "faint small"}, " mount point")),
     h("td", {class: "number"}, one.isDirectory ? "" : bytes(one.sizeBytes)), h("td", null, cached(one)),
     h("td", {class: "optional plain"}, one.mode), h("td", {class: "optional"}, `${shown(one.owner)}:${shown(one.group)}`),
-    h("td", {class: "optional plain"}, one.modificationTime.replace(/:\d{3}$/, "")))), empty);
+    h("td", {class: "optional plain"}, date(one.modificationTimeMs)))), empty);
 
 const listing = (data, offset, limit) => wide(files(data.fileInfos, "This directory is empty."),
     pager("browse", `path=${data.currentDirectory.urlPath}&`, offset, limit, data.ntotalFile,
@@ -508,7 +524,7 @@ function file(data, found) {
     return [
         wide(facts([["Size", `${bytes(size)} (${number(size)} bytes)`], ["Cache", cached(found) || "empty"],
             ["Persisted", found.persistenceState === "PERSISTED" ? "Yes" : h("span", {class: "soon"}, "No (only in the cache)")],
-            ["Owner", `${shown(found.owner)}:${shown(found.group)}, ${found.mode}`], ["Modified", found.modificationTime],
+            ["Owner", `${shown(found.owner)}:${shown(found.group)}, ${found.mode}`], ["Modified", date(found.modificationTimeMs)],
             found.pinned && ["Pinned", "Yes (never evicted)"]])),
         data.fileData !== null && wide(h("h2", null, "Content"), h("pre", {tabindex: 0, "aria-label": "Content"}, data.fileData
             ? data.fileData.replace(/[\u0000-\u0008\u000b-\u001f]/g, "\ufffd") : h("span", {class: "faint"}, "No data")),
