@@ -210,8 +210,48 @@ const hitRateCard = (hits, reads) => card("Cache hit rate",
     h("div", {class: "faint small"},
         reads > 0 ? `${number(hits)} of ${number(reads)} reads` : "no reads counted by this master"));
 
+const isRunning = (job) => job.state === "RUNNING" || job.state === "VERIFYING";
+
+function jobTable(jobs, empty) {
+    const outOf = (done, total, text) => text(done) + (total > 0 ? ` of ${text(total)}` : "");
+    // Use the larger ratio: cached files add no bytes, and a large file counts only when done.
+    const percent = (one) => Math.min(100, Math.round(100 * Math.max(one.files / one.filesTotal, one.bytes / one.bytesTotal || 0)));
+    const row = (one) => h("tr", null,
+        h("td", {class: "name"}, `${one.kind} `, one.path.startsWith("/") ? h("a", {href: browseTo(one.urlPath)}, shown(one.path)) : one.path,
+            one.target && ` to ${shown(one.target)}`, h("div", {class: "faint small"}, `job ${one.id}`)),
+        h("td", {class: "name"}, h("span", {class: one.state === "FAILED" ? "bad" : one.state === "STOPPED" ? "faint" : "good"},
+            one.state.toLowerCase()), h("div", {class: "faint small"}, shown(one.reason))),
+        h("td", null, isRunning(one) && one.filesTotal > 0 && meter(percent(one), `Job ${one.id} progress`),
+            h("span", {class: "small faint"}, `${outOf(one.files, one.filesTotal, number)} files, ${outOf(one.bytes, one.bytesTotal, bytes)}`),
+            one.filesFailed > 0 && h("div", {class: "small bad"}, `${number(one.filesFailed)} failed`)),
+        h("td", {class: "optional"}, shown(one.user)),
+        h("td", {class: "optional plain"}, date(one.startTimeMs)));
+    return table(["Job", "State", "Progress", "?User", "?Started"], jobs.map(row), empty);
+}
+
+// The last reply of webui_jobs. The Overview does not wait for it: without a leader it takes
+// seconds, and that is when the Overview is needed most.
+let jobsReply = null, jobsPending = false;
+
+function pollJobs() {
+    if (jobsPending) return;
+    jobsPending = true;
+    fetchApi("webui_jobs").catch((error) => ({jobs: [], fatalError: error.message}))
+        .then((data) => { jobsReply = data; jobsPending = false; });
+}
+
+function runningJobs() {
+    const limit = 5;
+    const running = jobsReply ? jobsReply.jobs.filter(isRunning) : [];
+    const empty = jobsReply ? shown(jobsReply.fatalError) || "No jobs are running." : "Loading...";
+    return wide(h("h2", null, "Running jobs"), jobTable(running.slice(0, limit), empty),
+        running.length > limit
+        && h("a", {href: "#/jobs"}, `and ${number(running.length - limit)} more`));
+}
+
 const masterPages = {
     async overview() {
+        pollJobs();
         const [data, figures] = await Promise.all([fetchApi(overview), fetchApi("webui_metrics")]);
         const used = data.capacityBytes > 0 ? Math.round(100 * data.usedBytes / data.capacityBytes) : 0;
         const byName = Object.fromEntries(figures.timeSeriesMetrics.map((line) => [line.id, line]));
@@ -234,6 +274,7 @@ const masterPages = {
                         h("div", {class: "faint small"}, `uptime ${lasting(data.uptimeMs)}, version ${data.version}`))),
                 h("div", {class: "cards charts"}, ["Read from the cache", "Read from the UFS", "File operations"]
                     .map((name) => byName[name] && chart(byName[name]))),
+                runningJobs(),
                 data.storageTierInfos.length > 0 && wide(h("h2", null, "Tiers"), data.storageTierInfos.map(tier)),
                 wide(h("h2", null, "Masters"), masterTable(data.masters)),
                 wide(facts([["Address", shown(data.masterNodeAddress)], ["Started", date(data.startTimeMs)],
@@ -332,26 +373,12 @@ const masterPages = {
     async jobs(at) {
         const limit = 50, offset = Number(at.raw.offset || 0);
         const data = await fetchApi("webui_jobs");
-        const runs = (one) => one.state === "RUNNING" || one.state === "VERIFYING";
-        const all = [...data.jobs.filter(runs), ...data.jobs.filter((one) => !runs(one))];
-        const outOf = (done, total, text) => text(done) + (total > 0 ? ` of ${text(total)}` : "");
-        // Use the larger ratio: cached files add no bytes, and a large file counts only when done.
-        const percent = (one) => Math.min(100, Math.round(100 * Math.max(one.files / one.filesTotal, one.bytes / one.bytesTotal || 0)));
-        const row = (one) => h("tr", null,
-            h("td", {class: "name"}, `${one.kind} `, one.path.startsWith("/") ? h("a", {href: browseTo(one.urlPath)}, shown(one.path)) : one.path,
-                one.target && ` to ${shown(one.target)}`, h("div", {class: "faint small"}, `job ${one.id}`)),
-            h("td", {class: "name"}, h("span", {class: one.state === "FAILED" ? "bad" : one.state === "STOPPED" ? "faint" : "good"},
-                one.state.toLowerCase()), h("div", {class: "faint small"}, shown(one.reason))),
-            h("td", null, runs(one) && one.filesTotal > 0 && meter(percent(one), `Job ${one.id} progress`),
-                h("span", {class: "small faint"}, `${outOf(one.files, one.filesTotal, number)} files, ${outOf(one.bytes, one.bytesTotal, bytes)}`),
-                one.filesFailed > 0 && h("div", {class: "small bad"}, `${number(one.filesFailed)} failed`)),
-            h("td", {class: "optional"}, shown(one.user)),
-            h("td", {class: "optional plain"}, date(one.startTimeMs)));
+        const all = [...data.jobs.filter(isRunning), ...data.jobs.filter((one) => !isRunning(one))];
         return {
             view: [
                 h("h1", null, "Jobs"),
                 data.fatalError ? h("div", {class: "problem error"}, shown(data.fatalError))
-                    : wide(table(["Job", "State", "Progress", "?User", "?Started"], all.slice(offset, offset + limit).map(row),
+                    : wide(jobTable(all.slice(offset, offset + limit),
                         "No recent load, copy or move jobs."), pager("jobs", "", offset, limit, all.length)),
             ],
         };
