@@ -39,6 +39,26 @@ def test_the_web_ui_shows_a_reachable_ufs_that_rejects_writes(make_node):
         subprocess.run(["umount", "--lazy", small_ufs], check=True)
 
 
+def test_browse_sums_a_directory_in_bounded_steps(node):
+    (node.ufs / "set" / "sub").mkdir(parents=True)
+    for name, size in (("a", 100), ("sub/b", 20), ("z", 3)):
+        (node.ufs / "set" / name).write_bytes(b"x" * size)
+
+    def usage(query=""):
+        return web_json(node.web_port, f"master/webui_browse?path=/set&usage=1{query}")["usage"]
+
+    assert usage()["unlisted"] and usage()["sizeBytes"] == 0  # nothing is loaded from the UFS
+    node.alluxio("fs", "ls", "-R", "/set")
+    node.alluxio("fs", "cat", "/set/a")
+    wait_until(lambda: usage()["cachedBytes"] >= 100, "the file is cached")
+    first = usage("&limit=2")
+    rest = usage(f"&limit=2&after={first['next']}")
+    assert (first["sizeBytes"], first["cachedBytes"], first["unlisted"]) == (100, 100, False)
+    assert (rest["sizeBytes"], rest["next"], rest["unlisted"]) == (23, None, False)
+    node.alluxio("fs", "chmod", "700", "/set/sub")
+    assert (usage()["sizeBytes"], usage()["unlisted"]) == (103, True)
+
+
 def test_the_log_level_is_served_on_the_job_service_ports(make_node):
     ports = dict(zip(("master", "worker"), free_ports(2)))
     make_node({f"alluxio.job.{role}.web.port": port for role, port in ports.items()}).start()

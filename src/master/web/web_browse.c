@@ -28,6 +28,7 @@ struct part {
     bool from_end;     /* @offset counts from the end */
     const char *after; /* start after this name; NULL: skip @offset entries, one by one */
     int64_t limit;     /* entries */
+    bool usage;        /* sum the subtree instead of listing; @after is then an absolute path */
 };
 
 /* Return the start of @part within @total entries or bytes. */
@@ -142,11 +143,21 @@ static enum alx_code list_piece(struct browsing *at, const char *path, const str
     Alluxio__Grpc__File__ListStatusPartialPOptions options =
         ALLUXIO__GRPC__FILE__LIST_STATUS_PARTIAL_POPTIONS__INIT;
     Alluxio__Grpc__File__ListStatusPOptions plain = ALLUXIO__GRPC__FILE__LIST_STATUS_POPTIONS__INIT;
+    Alluxio__Grpc__File__FileSystemMasterCommonPOptions common =
+        ALLUXIO__GRPC__FILE__FILE_SYSTEM_MASTER_COMMON_POPTIONS__INIT;
     ProtobufCMessage *reply;
 
     request.path = (char *)(uintptr_t)path;
     request.options = &options;
     options.options = &plain;
+    if (part->usage) { /* loading or syncing a whole subtree would have no bound */
+        plain.has_recursive = plain.recursive = 1;
+        plain.has_loadmetadatatype = 1;
+        plain.loadmetadatatype = ALLUXIO__GRPC__FILE__LOAD_METADATA_PTYPE__NEVER;
+        plain.commonoptions = &common;
+        common.has_syncintervalms = 1;
+        common.syncintervalms = -1;
+    }
     options.has_batchsize = 1;
     options.batchsize = (int32_t)part->limit;
     if (part->after != NULL) {
@@ -189,6 +200,61 @@ static enum alx_code add_listing(struct browsing *at, json_t *page, const char *
     }
     (void)json_object_set_new(page, "fileInfos", files);
     (void)json_object_set_new(page, "ntotalFile", json_integer((json_int_t)listing->filecount));
+    return ALX_OK;
+}
+
+/* Return true if a recursive listing includes all children of the directory @id. It omits those
+ * that only the UFS has, and those of a directory that the page's user cannot read. */
+static bool lists_all_children(const struct master_web *web, int64_t id)
+{
+    struct master *master = web->master;
+    const struct group_list *groups = groups_lookup(master->groups, WEB_USER);
+    struct inode_view inode;
+    struct caller caller;
+    bool all;
+
+    if (groups == NULL) {
+        return false;
+    }
+    caller_init(&caller, &master->permission, WEB_USER, groups);
+    namespace_rdlock(master->ns);
+    all = namespace_get(master->ns, (uint64_t)id, &inode) &&
+          (inode.children_loaded || !inode_is_in_ufs(&inode)) &&
+          permission_has(&caller, &inode, PERMISSION_READ | PERMISSION_EXECUTE);
+    namespace_rdunlock(master->ns);
+    group_list_unref(groups);
+    return all;
+}
+
+/* Sum one page of the recursive listing, as `fs du` sums all of it. The cost is that of a page,
+ * however large the subtree. "next" is the value of "after" that continues the sum, or null. */
+static enum alx_code add_usage(struct browsing *at, json_t *page, const char *path, int64_t id,
+                               const struct part *part)
+{
+    const Alluxio__Grpc__File__ListStatusPartialPResponse *listing;
+    uint64_t size_bytes = 0, cached_bytes = 0;
+    bool unlisted = !lists_all_children(at->web, id);
+    const char *last = NULL;
+
+    if (list_piece(at, path, part, &listing) != ALX_OK) {
+        return at->err.code;
+    }
+    for (size_t i = 0; i < listing->n_fileinfos; i++) {
+        const Alluxio__Grpc__File__FileInfo *info = listing->fileinfos[i];
+
+        if (info->folder) {
+            unlisted = unlisted || !lists_all_children(at->web, info->fileid);
+        } else if (info->length > 0) {
+            size_bytes += (uint64_t)info->length;
+            cached_bytes += (uint64_t)info->length * (uint64_t)info->inalluxiopercentage / 100;
+        }
+        last = info->path;
+    }
+    (void)json_object_set_new(
+        page, "usage",
+        json_pack("{s:I, s:I, s:b, s:o}", "sizeBytes", (json_int_t)size_bytes, "cachedBytes",
+                  (json_int_t)cached_bytes, "unlisted", (int)unlisted, "next",
+                  listing->istruncated && last != NULL ? web_url_text(last) : json_null()));
     return ALX_OK;
 }
 
@@ -348,7 +414,9 @@ static enum alx_code fill_page(struct browsing *at, json_t *page, const char *pa
     (void)json_object_set_new(page, "currentDirectory", file_json(at->web->master->conf, found));
     (void)json_object_set_new(page, "blockSizeBytes", web_size(found->blocksizebytes));
     /* The next call reuses the arena, so use this reply first. */
-    if (found->folder) {
+    if (found->folder && part.usage) {
+        code = add_usage(at, page, path, found->fileid, &part);
+    } else if (found->folder) {
         code = add_listing(at, page, path, &part);
     } else {
         part.offset = begin_of(&part, found->length);
@@ -371,6 +439,7 @@ int web_browse(void *context, const struct web_request *request, struct web_resp
         .from_end = web_argument(request, "end") != NULL,
         .after = web_argument(request, "after"), /* extension: equally fast at any position */
         .limit = web_count(request, "limit", PAGE_ENTRIES),
+        .usage = web_argument(request, "usage") != NULL, /* extension */
     };
     struct browsing at = {.web = web};
     char path[PATH_BUFFER_BYTES] = "/";

@@ -193,6 +193,8 @@ function currentRoute() {
     }));
     return {page: page || "overview", raw};
 }
+const browseError = (data) => data.accessControlException || data.fileDoesNotExistException
+    || data.invalidPathException || data.fatalError;
 const browseTo = (urlPath, more) => `#/browse?path=${urlPath}${more || ""}`;
 
 // --- Pages ---
@@ -285,14 +287,15 @@ const masterPages = {
     },
 
     async browse(at) {
+        const sums = usages; // replaced if the route changes during the request
         const limit = 50, offset = Number(at.raw.offset || 0);
         const query = [`path=${at.raw.path || "%2F"}`, `offset=${offset}`, `limit=${limit}`,
             "after" in at.raw && `after=${at.raw.after}`];
         const data = await fetchApi("webui_browse", query.filter(Boolean).join("&"));
         const found = data.currentDirectory;
-        const error = data.accessControlException || data.fileDoesNotExistException || data.invalidPathException
-            || data.fatalError;
+        const error = browseError(data);
         const above = data.pathInfos;
+        if (sums === usages) countFirst(data.fileInfos);
         return {
             slow: true,
             view: [
@@ -525,14 +528,84 @@ function pager(page, query, offset, limit, total, last) {
         h("span", {class: "faint"}, `${number(offset + 1)} to ${number(Math.min(offset + limit, total))} of ${number(total)}`));
 }
 
-const cached = (one) => one.isDirectory ? "" : one.sizeBytes === 0 ? "" : h("span", {
+const cached = (one) => one.sizeBytes === 0 ? "" : h("span", {
     class: one.inAlluxioPercentage === 100 ? "chip good" : "chip",
 }, one.inAlluxioPercentage === 100 ? "cached" : one.inAlluxioPercentage === 0 ? "not cached" : `${one.inAlluxioPercentage} % cached`);
+
+// --- Directory sizes ---
+
+// Sums by urlPath, kept until the route changes. One request covers 1,000 entries.
+let usages = new Map();
+
+async function countMore(urlPath, sum) {
+    try {
+        const after = sum.next ? `&after=${sum.next}` : "";
+        const data = await fetchApi("webui_browse", `path=${urlPath}&usage=1&limit=1000${after}`);
+        if (!data.usage) throw new Error(browseError(data) || "It is no longer a directory.");
+        sum.sizeBytes += data.usage.sizeBytes;
+        sum.cachedBytes += data.usage.cachedBytes;
+        sum.unlisted ||= data.usage.unlisted;
+        sum.next = data.usage.next;
+    } catch (error) {
+        sum.error = error.message;
+    }
+}
+
+// Start a sum for each directory that has none, one request at a time.
+async function countFirst(entries) {
+    const mine = usages;
+    const fresh = entries.filter((one) => one.isDirectory && !mine.has(one.urlPath));
+    for (const one of fresh) mine.set(one.urlPath, {sizeBytes: 0, cachedBytes: 0, waiting: true});
+    for (const one of fresh) {
+        const sum = mine.get(one.urlPath);
+        await countMore(one.urlPath, sum);
+        sum.waiting = false;
+        if (mine !== usages) return;
+    }
+    if (fresh.length > 0) refresh();
+}
+
+async function countAll(urlPath, sum) {
+    const mine = usages;
+    if (sum.counting) return;
+    sum.counting = true;
+    refresh();
+    while (sum.next && !sum.error && mine === usages) await countMore(urlPath, sum);
+    sum.counting = false;
+    if (mine === usages) refresh();
+}
+
+// Return the contents of the Size and Cache cells of a directory.
+function usageCells(one) {
+    const sum = usages.get(one.urlPath);
+    const note = (text, title) => h("span", {class: "faint small", title}, " ", text, " ");
+    if (!sum || sum.waiting) return ["", ""];
+    if (sum.error) return ["", note("unknown", shown(sum.error))];
+    const partial = sum.next || sum.unlisted;
+    // Only 0 and 100 mean "none" and "all".
+    const percent = sum.cachedBytes
+        && Math.max(1, Math.floor(100 * sum.cachedBytes / sum.sizeBytes));
+    const all = percent === 100 && !partial;
+    return [
+        (partial ? "\u2265 " : "") + bytes(sum.sizeBytes),
+        [
+            sum.sizeBytes > 0 && h("span", {class: all ? "chip good" : "chip"},
+                all ? "cached" : `${percent} % cached`),
+            partial && note("partial", sum.next ? "Only the first entries were counted."
+                : "Some directories are unreadable, or were never listed from the UFS."),
+            sum.next && h("button", {
+                class: "chip", disabled: sum.counting, onclick: () => countAll(one.urlPath, sum),
+            }, sum.counting ? "Counting..." : "Count all"),
+        ],
+    ];
+}
+
+const sizeCells = ([size, cache]) => [h("td", {class: "number"}, size), h("td", null, cache)];
 
 const files = (all, empty) => table(["Name", ">Size", "Cache", "?Mode", "?Owner", "?Modified"], all.map((one) => h("tr", null,
     h("td", {class: "name"}, h("a", {href: browseTo(one.urlPath)}, shown(one.name), one.isDirectory && "/"),
         one.mountPoint && h("span", {class: "faint small"}, " mount point")),
-    h("td", {class: "number"}, one.isDirectory ? "" : bytes(one.sizeBytes)), h("td", null, cached(one)),
+    sizeCells(one.isDirectory ? usageCells(one) : [bytes(one.sizeBytes), cached(one)]),
     h("td", {class: "optional plain"}, one.mode), h("td", {class: "optional"}, `${shown(one.owner)}:${shown(one.group)}`),
     h("td", {class: "optional plain"}, date(one.modificationTimeMs)))), empty);
 
@@ -586,6 +659,7 @@ async function refresh(fresh) {
     const mine = ++generation, at = currentRoute();
     const page = at.page in pages() ? at.page : "overview";
     clearTimeout(timer);
+    if (fresh) usages = new Map();
     drawNav(page);
     let again = settings.refreshInterval || 2000;
     try {
