@@ -102,6 +102,10 @@ set_target_properties(rpc_echo_server PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAK
 add_test(NAME layers COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/layers.py
     ${PROJECT_SOURCE_DIR})
 
+# Check that sources and documents use standard terms.
+add_test(NAME vocabulary COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/vocabulary.py
+    ${PROJECT_SOURCE_DIR})
+
 # Check that the fault-injection patches of tests/checker/plant still apply.
 add_test(NAME planted COMMAND sh -c "git apply --check tests/checker/planted/*.patch"
     WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})

@@ -511,8 +511,9 @@ ALX_MUST_USE bool alx_file_continue(struct alx_file *file, struct alx_file *old)
 /* Writing: if @needed, fail with RESOURCE_EXHAUSTED when the cache is full, instead of falling back
  * to the UFS. Data written directly to the UFS cannot be modified afterwards. */
 void alx_file_need_cache(struct alx_file *file, bool needed);
-/* Return how many leading bytes of the file are still a hole in alx_file_fd(); see alx_file_copy_base().
- * After alx_file_complete(), the descriptor has the whole file only if this is 0. */
+/* Return how many leading bytes of the file are still a hole in alx_file_fd(); see
+ * alx_file_copy_base(). After alx_file_complete(), the descriptor has the whole file only if this
+ * is 0. */
 uint64_t alx_file_continued_bytes(const struct alx_file *file);
 /* Return true if the file was only appended to, so that it starts with the whole old version. */
 bool alx_file_grows(const struct alx_file *file);

@@ -1,7 +1,7 @@
 /* Directory delegations. After this client creates a directory, or STREAK files in a row in one,
- * delegations_request() requests a delegation with the next call. delegations_apply_reply() records the
- * reply: the names in the directory and the expiry time. Until then delegated_create.c adds names
- * without calling the master.
+ * delegations_request() requests a delegation with the next call. delegations_apply_reply() records
+ * the reply: the names in the directory and the expiry time. Until then delegated_create.c adds
+ * names without calling the master.
  *
  * Names are stored as hashes. A collision only costs a request to the master. */
 #include "client/meta/delegation_internal.h"

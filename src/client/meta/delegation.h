@@ -65,8 +65,8 @@ struct delegation_request {
 Alluxd__Posix__DelegationRequest *delegations_request(struct delegations *delegations,
                                                       const char *directory_path, bool made_by_this,
                                                       struct delegation_request *out);
-/* Apply the reply. Call it once after each delegations_request(), with both messages NULL if the call
- * failed. @relative is the status of the directory or of a file in it. */
+/* Apply the reply. Call it once after each delegations_request(), with both messages NULL if the
+ * call failed. @relative is the status of the directory or of a file in it. */
 void delegations_apply_reply(struct delegations *delegations, struct delegation_request *wish,
                              const Alluxd__Posix__Delegation *delegation,
                              const Alluxd__Posix__Containers *containers,

@@ -1,6 +1,6 @@
 /* Namespace changes. For example, alx_fs_make_directory() normalizes the path, adds an operation id
- * and calls the leader. parse_created() converts the status in the reply, and delegations_apply_reply()
- * records the delegation, if the master granted one.
+ * and calls the leader. parse_created() converts the status in the reply, and
+ * delegations_apply_reply() records the delegation, if the master granted one.
  *
  * The operation id makes a call idempotent, so a retry after a lost reply is safe. */
 #include <errno.h>

@@ -10,7 +10,8 @@
  * The cursor and the counters therefore always agree, and a resumed job does nothing twice. The
  * window bounds memory regardless of the number of files.
  *
- * Thread: one thread calls load_step(); any may call load_piece_failed() and load_batch_replied(). */
+ * Thread: one thread calls load_step(); any may call load_piece_failed() and
+ * load_batch_replied(). */
 #ifndef ALX_MASTER_LOAD_H
 #define ALX_MASTER_LOAD_H
 

@@ -1,5 +1,5 @@
-/* Cache invalidation. watchers_on_change() queues an invalidation for each client that may have cached
- * the inode. The client receives it in its long poll and acknowledges it with the next poll.
+/* Cache invalidation. watchers_on_change() queues an invalidation for each client that may have
+ * cached the inode. The client receives it in its long poll and acknowledges it with the next poll.
  * watchers_wait() delays the reply to the change until every such client has acknowledged or timed
  * out.
  *

@@ -406,8 +406,8 @@ struct staging_commit {
     struct file_facts facts;
     bool sync;        /* sync to disk before returning */
     bool unpersisted; /* not in the UFS: never evict before store_set_persisted() */
-    /* Do not notify the observer before store_report_file(). The master may not know the file yet and
-     * would have its blocks removed. */
+    /* Do not notify the observer before store_report_file(). The master may not know the file yet
+     * and would have its blocks removed. */
     bool withhold;
     uint32_t timeout_ms; /* how long to wait for space beyond the reservation */
 };

@@ -234,8 +234,8 @@ void file_queue_compact_locked(struct cache_file *file)
     }
 }
 
-/* Compact the file if possible. Each obstacle other than time calls file_queue_compact_locked() when it
- * ends. */
+/* Compact the file if possible. Each obstacle other than time calls file_queue_compact_locked()
+ * when it ends. */
 static void try_compact_locked(struct cache_file *file, uint64_t now_ms)
 {
     struct compact_file *compact;
