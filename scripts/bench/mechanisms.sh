@@ -38,7 +38,7 @@ patch() { # FILE TEXT REPLACEMENT
 }
 git -C "$top" archive --prefix=source/ HEAD | tar -x -C "$home"
 patch src/master/fs/fs_delegate.c 'delegation = wanted == NULL' '& || getenv("NO_DELEGATION") != NULL'
-patch src/fuse/write/write_closers.c 'if (pid != handle->opener' 'if (getenv("NO_CLOSERS") != NULL) {return true;}\n    &'
+patch src/fuse/write/write_closers.c 'bool others = !handle->completed' 'if (getenv("NO_CLOSERS") != NULL) {return true;}\n    &'
 "$copy/scripts/build.sh" release -DCMAKE_C_FLAGS='-include stdlib.h' >/dev/null
 
 mkdir -p "$home"/{conf,ufs,logs} "$mount"
