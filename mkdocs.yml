@@ -30,3 +30,12 @@ nav:
   - Develop:
       - Architecture: dev/architecture.md
       - Testing: dev/testing.md
+      - Namespace and metastore: dev/namespace.md
+      - Journal and Raft: dev/journal.md
+      - UFS, metadata sync and persist: dev/ufs.md
+      - Jobs: dev/jobs.md
+      - Worker: dev/worker.md
+      - Client library: dev/client.md
+      - Write path: dev/writes.md
+      - FUSE mount: dev/fuse.md
+      - RPC: dev/rpc.md
