@@ -246,7 +246,7 @@ static const char *source_text(struct arena *arena, const char *key, enum conf_s
     const char *starting = source == CONF_SOURCE_CLUSTER_UPDATE ? conf_starting(key) : NULL;
 
     if (starting != NULL) {
-        return arena_printf(arena, "%s (%s take it as they start)", names[source], starting);
+        return arena_printf(arena, "%s (%s apply it at startup)", names[source], starting);
     }
     return raw->origin == NULL ? names[source]
                                : arena_printf(arena, "%s (%s)", names[source], raw->origin);

@@ -173,7 +173,7 @@ static void cluster_updates_survive_a_restart(void **state)
     assert_null(conf_string(conf, updates[3].key));
     assert_string_equal(conf_source_text(conf, updates[0].key), "CLUSTER_UPDATE");
     assert_string_equal(conf_source_text(conf, updates[2].key),
-                        "CLUSTER_UPDATE (workers take it as they start)");
+                        "CLUSTER_UPDATE (workers apply it at startup)");
     conf_follow(conf, updates + 2, 1);
     assert_string_equal(conf_string(conf, updates[0].key), "THROUGH");
     assert_null(conf_string(conf, updates[1].key));
