@@ -57,7 +57,7 @@ static enum alx_code copy_old(struct whole_file *file, uint64_t bytes, struct al
     file->old.file_id = 0;
     code = cache_file_fd(old, &fd, err);
     if (code == ALX_OK && fstat(fd, &status) != 0) {
-        code = alx_from_errno(err, errno, "file %" PRIu64, file->old.file_id);
+        code = alx_from_errno(err, errno, "file %" PRIu64, cache_file_facts(old).file_id);
     }
     if (code == ALX_OK) {
         uint64_t disk_bytes = (uint64_t)status.st_blocks * 512;
