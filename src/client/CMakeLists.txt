@@ -10,5 +10,8 @@ if(NOT ALLUXD_SANITIZE)
     set_target_properties(alluxd PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0
         LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/liballuxd.map)
     install(TARGETS alluxd LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR})
+    configure_file(alluxd.pc.in alluxd.pc @ONLY)
+    install(FILES ${CMAKE_CURRENT_BINARY_DIR}/alluxd.pc
+        DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
 endif()
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/include/alluxd DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
