@@ -10,8 +10,7 @@
     P(CHOICE, "operation", "=Write|ReadArray|ReadByteBuffer|ReadFully|PosRead|PosReadFully",       \
       "mOperation", NULL,                                                                          \
       "Write creates the files for the other operations, which name Java client APIs and are "     \
-      "identical here"                                                                             \
-      "and the same here")                                                                         \
+      "identical here")                                                                            \
     P(COUNTS, "threads", "=<n>,...", "mThreads", "1",                                              \
       "number of threads (1); a list runs once per number")                                        \
     P(COUNT, "clients", "=<n>", "mClients", "1", "number of clients that the threads share (1)")   \

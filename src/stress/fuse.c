@@ -22,8 +22,7 @@
     P(MS, "warmup", "=<duration>", "mWarmup", "15s", "warm-up time for reads (15s)")               \
     P(MS, "duration", "=<duration>", "mDuration", "30s",                                           \
       "measured time for reads (30s). No file is read twice, so there must be enough files; 0 "    \
-      "reads and measures all"                                                                     \
-      "all are read and counted")
+      "reads and measures all")
 
 static const struct param fuse_params[] = {FUSE_PARAMS(PARAM_ROW)};
 const char stress_fuse_usage[] = "fuse" FUSE_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);

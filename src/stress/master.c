@@ -44,10 +44,7 @@
     P(CHOICE, "client-type", "=AlluxioHDFS|AlluxioNative|AlluxioPOSIX", "mClientType",             \
       "AlluxioHDFS",                                                                               \
       "AlluxioHDFS: through the client library; AlluxioNative: raw master RPCs, for a much "       \
-      "higher rate per host; AlluxioPOSIX: --base is a path on a FUSE mount"                       \
-      "master alone, of which one host can make many more; AlluxioPOSIX: on a mount, where "       \
-      "--base "                                                                                    \
-      "is a path")                                                                                 \
+      "higher rate per host; AlluxioPOSIX: --base is a path on a FUSE mount")                      \
     P(SWITCH, "skip-prepare", "", "mSkipPrepare", NULL, "do not prepare or empty --base")          \
     P(TEXT, "base-alias", "=<text>", "mBaseAlias", "", "label for --base in reports")              \
     P(TEXT, "tag", "=<text>", "mTag", "", "label for this run in reports")                         \

@@ -32,8 +32,7 @@ static const struct param worker_params[] = {WORKER_PARAMS(PARAM_ROW)};
 static const struct param pinned_params[] = {PINNED_PARAMS(PARAM_ROW)};
 #define SIMULATED                                                                                  \
     " Do not use on a production cluster: the masters treat the simulated workers as real during " \
-    "the run."                                                                                     \
-    "runs."
+    "the run."
 const char stress_register_usage[] =
     "registerWorker" WORKER_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
 const char stress_register_help[] =

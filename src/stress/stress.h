@@ -17,8 +17,7 @@
 #define STRESS_PARAMS(P)                                                                           \
     P(SWITCH, "cluster", "", "mCluster", NULL,                                                     \
       "run on all hosts in conf/workers over ssh (see 'alluxio-workers.sh -h'); the client "       \
-      "benchmark runs on one only"                                                                 \
-      "runs on one alone")                                                                         \
+      "benchmark runs on one only")                                                                \
     P(NUMBER, "cluster-limit", "=<n>", "mClusterLimit", "0",                                       \
       "use only the first <n> hosts, or the last if negative")                                     \
     P(MS, "cluster-start-delay", "=<duration>", "mClusterStartDelay", "10s",                       \

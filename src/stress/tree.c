@@ -24,8 +24,7 @@
       "a directory on a FUSE mount, or on another file system for comparison")                     \
     P(TEXT, "names", "=<local path>", "mNames", NULL,                                              \
       "list this directory with the same files instead, so that the mount's metadata cache stays " \
-      "cold"                                                                                       \
-      "them in advance")                                                                           \
+      "cold")                                                                                      \
     P(COUNT, "threads", "=<n>", "mThreads", "1", "number of threads (1)")                          \
     P(SWITCH, "shuffle", "", "mShuffle", NULL,                                                     \
       "read in a repeatable random order instead of by name")                                      \

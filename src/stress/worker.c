@@ -32,8 +32,7 @@
     P(TEXT, "tag", "=<text>", "mTag", "", "label for this run in reports")                         \
     P(PAIRS, "conf", "=<key>=<value>", "mConf", NULL,                                              \
       "set a client property. A local worker's cache is read directly; "                           \
-      "alluxio.user.short.circuit.enabled=false reads over the network instead"                    \
-      "alluxio.user.short.circuit.enabled=false it sends, as to others")
+      "alluxio.user.short.circuit.enabled=false reads over the network instead")
 
 static const struct param worker_params[] = {WORKER_PARAMS(PARAM_ROW)};
 const char stress_worker_usage[] = "worker" WORKER_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
