@@ -1062,10 +1062,10 @@ static void a_lost_reply_at_close_completes_the_file_once(void **state)
     struct alx_error err;
 
     (void)state;
-    atomic_store(&fixture.trouble->lose_answers, 1);
+    atomic_store(&fixture.trouble->lose_replies, 1);
     assert_ok(alx_file_create(fixture.fs, "/f", &create, &file, &err), err);
     assert_ok(alx_file_write(file, "abc", 3, &err), err);
-    atomic_store(&fixture.trouble->lose_answers, 1);
+    atomic_store(&fixture.trouble->lose_replies, 1);
     assert_ok(alx_file_close(file, &err), err);
     check_written(&fixture, "/f", (const uint8_t *)"abc", 3);
     assert_int_equal(alx_file_create(fixture.fs, "/f", &create, &file, &err), ALX_ALREADY_EXISTS);

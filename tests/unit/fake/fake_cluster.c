@@ -39,7 +39,7 @@ NO_TSAN size_t fake_difference(const uint8_t *data, size_t length, uint64_t offs
     return i;
 }
 
-bool fake_take(_Atomic unsigned *count)
+bool fake_consume_fault(_Atomic unsigned *count)
 {
     unsigned now = atomic_load(count);
 

@@ -14,7 +14,7 @@ struct fake_cluster;
 
 struct fake_trouble {
     _Atomic unsigned master_unavailable; /* master calls fail with UNAVAILABLE */
-    _Atomic unsigned lose_answers;       /* ... take effect, then fail with UNAVAILABLE */
+    _Atomic unsigned lose_replies;       /* ... take effect, then fail with UNAVAILABLE */
     _Atomic unsigned master_silent;      /* ... get no reply until they are cancelled */
     _Atomic unsigned removes_abort;      /* Remove calls fail with ABORTED */
     _Atomic bool master_stopped;         /* version requests get no reply */
@@ -40,10 +40,10 @@ struct fake_trouble {
     _Atomic bool worker_started;      /* the worker just started and has no id yet */
     _Atomic unsigned commit_probes;   /* CACHE_HANDLE_COMMIT waits for this many liveness probes. */
     _Atomic unsigned commits_fail;    /* CACHE_HANDLE_COMMIT fails with INTERNAL */
-    _Atomic bool lends_nothing;       /* the master grants no delegations */
-    _Atomic unsigned lent_ms;         /* duration of a delegation; 0: 200 */
+    _Atomic bool no_delegations;      /* the master grants no delegations */
+    _Atomic unsigned delegation_ms;   /* duration of a delegation; 0: 200 */
     /* Called once, before the master's next metadata sync of a file. */
-    void (*_Atomic before_comparing)(void);
+    void (*_Atomic before_metadata_sync)(void);
 };
 
 struct fake_options {
@@ -78,7 +78,7 @@ void fake_cluster_add_directory(struct fake_cluster *cluster, const char *path);
 void fake_cluster_rewrite(struct fake_cluster *cluster, const char *path, uint64_t length,
                           unsigned seed);
 /* Notify the client of the rewrite, and wait for its acknowledgement. */
-void fake_cluster_tell_rewritten(struct fake_cluster *cluster, const char *path);
+void fake_cluster_notify_rewritten(struct fake_cluster *cluster, const char *path);
 /* Wait up to a minute for the client to get its first WatchChanges reply. Until then it does not
  * trust its metadata cache. */
 void fake_cluster_await_watcher(struct fake_cluster *cluster);
@@ -100,7 +100,7 @@ size_t fake_difference(const uint8_t *data, size_t length, uint64_t offset, unsi
  * while the worker is down; it may be NULL. */
 void fake_cluster_restart_worker(struct fake_cluster *cluster, void (*meanwhile)(void));
 /* Reply with success to the held calls, which must be changes, without performing them. */
-void fake_cluster_answer_silent(struct fake_cluster *cluster);
+void fake_cluster_reply_to_held_calls(struct fake_cluster *cluster);
 /* Evict the file by unlinking its cache file. */
 void fake_cluster_evict(struct fake_cluster *cluster, const char *path);
 

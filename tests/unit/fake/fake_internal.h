@@ -89,7 +89,7 @@ bool fake_fetch(struct fake_cluster *cluster, struct fake_node *node, uint64_t o
 /* Drop the file from the cache. Open descriptors stay valid. */
 void fake_uncache(struct fake_cluster *cluster, struct fake_node *node);
 /* Decrement a fault counter. Return true if it was positive, so that the fault applies. */
-bool fake_take(_Atomic unsigned *count);
+bool fake_consume_fault(_Atomic unsigned *count);
 
 struct fake_node *fake_new_node(struct fake_cluster *cluster, const char *path, bool folder);
 
@@ -99,7 +99,7 @@ struct fake_node *fake_new_node(struct fake_cluster *cluster, const char *path, 
     struct fake_cluster *cluster = service;                                                        \
     struct alx_error unpack_error;                                                                 \
     Type *request;                                                                                 \
-    if (fake_troubled(cluster, call)) {                                                            \
+    if (fake_inject_fault(cluster, call)) {                                                        \
         return;                                                                                    \
     }                                                                                              \
     request = (Type *)rpc_call_unpack(call, &type, bytes, &unpack_error);                          \
@@ -109,10 +109,9 @@ struct fake_node *fake_new_node(struct fake_cluster *cluster, const char *path, 
     }                                                                                              \
     (void)pthread_mutex_lock(&cluster->lock);
 /* Return true if an injected fault consumed the call. */
-bool fake_troubled(struct fake_cluster *cluster, struct rpc_call *call);
+bool fake_inject_fault(struct fake_cluster *cluster, struct rpc_call *call);
 /* The caller holds the lock. Both functions release it. */
-void fake_answer(struct fake_cluster *cluster, struct rpc_call *call,
-                 const ProtobufCMessage *reply);
+void fake_reply(struct fake_cluster *cluster, struct rpc_call *call, const ProtobufCMessage *reply);
 void fake_fail(struct fake_cluster *cluster, struct rpc_call *call, enum alx_code code,
                const char *path);
 /* Return true if operation @id was seen before. The caller holds the lock. */

@@ -28,7 +28,7 @@ static void hold_call(struct fake_cluster *cluster, struct rpc_call *call)
     (void)pthread_mutex_unlock(&cluster->lock);
 }
 
-void fake_cluster_answer_silent(struct fake_cluster *cluster)
+void fake_cluster_reply_to_held_calls(struct fake_cluster *cluster)
 {
     /* The replies to all changes are empty, so any reply type will do. */
     Alluxio__Grpc__File__CreateDirectoryPResponse reply =
@@ -44,19 +44,19 @@ void fake_cluster_answer_silent(struct fake_cluster *cluster)
     (void)pthread_mutex_unlock(&cluster->lock);
 }
 
-bool fake_troubled(struct fake_cluster *cluster, struct rpc_call *call)
+bool fake_inject_fault(struct fake_cluster *cluster, struct rpc_call *call)
 {
     struct alx_error err;
 
     (void)pthread_mutex_lock(&cluster->lock);
     cluster->counts.calls++;
     (void)pthread_mutex_unlock(&cluster->lock);
-    if (fake_take(&cluster->trouble.master_unavailable)) {
-        (void)alx_fail(&err, ALX_UNAVAILABLE, "the fake master is away");
+    if (fake_consume_fault(&cluster->trouble.master_unavailable)) {
+        (void)alx_fail(&err, ALX_UNAVAILABLE, "the fake master is unavailable");
         rpc_call_fail(call, &err);
         return true;
     }
-    if (fake_take(&cluster->trouble.master_silent)) {
+    if (fake_consume_fault(&cluster->trouble.master_silent)) {
         hold_call(cluster, call);
         return true;
     }
@@ -94,10 +94,10 @@ void fake_fail(struct fake_cluster *cluster, struct rpc_call *call, enum alx_cod
     rpc_call_fail(call, &err);
 }
 
-void fake_answer(struct fake_cluster *cluster, struct rpc_call *call, const ProtobufCMessage *reply)
+void fake_reply(struct fake_cluster *cluster, struct rpc_call *call, const ProtobufCMessage *reply)
 {
     (void)pthread_mutex_unlock(&cluster->lock);
-    if (fake_take(&cluster->trouble.lose_answers)) {
+    if (fake_consume_fault(&cluster->trouble.lose_replies)) {
         struct alx_error err;
 
         (void)alx_fail(&err, ALX_UNAVAILABLE, "the fake master lost its answer");
@@ -253,7 +253,7 @@ static void free_node(struct fake_node *node);
 /* Sync @path with the UFS. The caller holds the lock, which may be dropped temporarily. */
 static struct fake_node *sync_with_ufs(struct fake_cluster *cluster, const char *path)
 {
-    void (*meanwhile)(void) = atomic_exchange(&cluster->trouble.before_comparing, NULL);
+    void (*meanwhile)(void) = atomic_exchange(&cluster->trouble.before_metadata_sync, NULL);
     char ufs[PATH_BUFFER_BYTES];
 
     if (meanwhile != NULL) {
@@ -294,7 +294,7 @@ static void get_status(void *service, struct rpc_call *call, struct rpc_bytes by
         return;
     }
     reply.fileinfo = fake_make_info(cluster, node, rpc_call_arena(call));
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 static void get_file_path(void *service, struct rpc_call *call, struct rpc_bytes bytes)
@@ -310,7 +310,7 @@ static void get_file_path(void *service, struct rpc_call *call, struct rpc_bytes
         return;
     }
     reply.path = node->path;
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 /* Grant access to every path that exists. */
@@ -325,7 +325,7 @@ static void check_access(void *service, struct rpc_call *call, struct rpc_bytes 
         fake_fail(cluster, call, ALX_NOT_FOUND, request->path);
         return;
     }
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 static int compare_nodes(const void *a, const void *b)
@@ -402,7 +402,7 @@ static void reply_partial(struct fake_cluster *cluster, struct rpc_call *call,
     free(found);
     reply.has_istruncated = true;
     reply.istruncated = more;
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 static void list_partial(void *service, struct rpc_call *call, struct rpc_bytes bytes)
@@ -503,7 +503,7 @@ static void create(void *service, struct rpc_call *call, struct rpc_bytes bytes,
         }
     }
     reply.fileinfo = fake_make_info(cluster, node, rpc_call_arena(call));
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 static void create_file(void *service, struct rpc_call *call, struct rpc_bytes bytes)
@@ -529,7 +529,7 @@ static void new_block(void *service, struct rpc_call *call, struct rpc_bytes byt
     }
     reply.has_id = true;
     reply.id = (int64_t)id_block(id_container((uint64_t)node->id), node->blocks++);
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 void fake_complete(struct fake_cluster *cluster, int64_t id, uint64_t length)
@@ -572,7 +572,7 @@ static void complete_file(void *service, struct rpc_call *call, struct rpc_bytes
             node->has_ufs = true;
         }
     }
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 static void create_directory(void *service, struct rpc_call *call, struct rpc_bytes bytes)
@@ -596,7 +596,7 @@ static void create_directory(void *service, struct rpc_call *call, struct rpc_by
                                     (mode->otherbits - 1));
         }
     }
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 static void free_node(struct fake_node *node)
@@ -616,7 +616,7 @@ static void remove_path(void *service, struct rpc_call *call, struct rpc_bytes b
     struct fake_node *node = fake_find(cluster, request->path);
 
     cluster->counts.removes++;
-    if (fake_take(&cluster->trouble.removes_abort)) {
+    if (fake_consume_fault(&cluster->trouble.removes_abort)) {
         fake_fail(cluster, call, ALX_ABORTED, request->path);
         return;
     }
@@ -636,7 +636,7 @@ static void remove_path(void *service, struct rpc_call *call, struct rpc_bytes b
             }
         }
     }
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 /* The caller holds the lock. @existing_id and @grows are as in RenameReplacePRequest. */
@@ -696,7 +696,7 @@ static void rename_path(void *service, struct rpc_call *call, struct rpc_bytes b
         fake_fail(cluster, call, code, request->path);
         return;
     }
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 /* The fake has one mount, so every claim succeeds. */
@@ -705,7 +705,7 @@ static void claim_file(void *service, struct rpc_call *call, struct rpc_bytes by
     Alluxd__Posix__ClaimFilePResponse reply = ALLUXD__POSIX__CLAIM_FILE_PRESPONSE__INIT;
     BEGIN(Alluxd__Posix__ClaimFilePRequest, alluxd__posix__claim_file_prequest__descriptor)
 
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 static void rename_replace(void *service, struct rpc_call *call, struct rpc_bytes bytes)
@@ -721,7 +721,7 @@ static void rename_replace(void *service, struct rpc_call *call, struct rpc_byte
         fake_fail(cluster, call, code, request->path);
         return;
     }
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 static void set_times(void *service, struct rpc_call *call, struct rpc_bytes bytes)
@@ -741,7 +741,7 @@ static void set_times(void *service, struct rpc_call *call, struct rpc_bytes byt
     if (request->has_access_time_ms) {
         node->atime_ns = times_from_ms(request->access_time_ms, request->access_time_rest_ns);
     }
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 static void describe_attributes(const Alluxio__Grpc__File__SetAttributePOptions *options,
@@ -797,7 +797,7 @@ static void set_attribute(void *service, struct rpc_call *call, struct rpc_bytes
     if (request->options->group != NULL) {
         (void)snprintf(node->group, sizeof(node->group), "%s", request->options->group);
     }
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 /* --- Everything else --- */
@@ -863,7 +863,7 @@ static void get_workers(void *service, struct rpc_call *call, struct rpc_bytes b
     struct fake_cluster *cluster = service;
 
     (void)bytes;
-    if (fake_take(&cluster->trouble.list_silent)) {
+    if (fake_consume_fault(&cluster->trouble.list_silent)) {
         hold_call(cluster, call);
         return;
     }
@@ -900,7 +900,7 @@ static void get_block_info(void *service, struct rpc_call *call, struct rpc_byte
                           ->blockinfo;
     /* the block locations are final */
     reply.has_reportedms = !atomic_load(&cluster->trouble.worker_awaited);
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 static void get_space(void *service, struct rpc_call *call, struct rpc_bytes bytes)

@@ -43,10 +43,10 @@ static struct grant *delegate_directory(struct fake_cluster *cluster, const char
                                         struct rpc_call *call)
 {
     const struct fake_node *node = fake_find(cluster, directory);
-    unsigned ms = atomic_load(&cluster->trouble.lent_ms);
+    unsigned ms = atomic_load(&cluster->trouble.delegation_ms);
     struct grant *grant;
 
-    if (wanted == NULL || node == NULL || atomic_load(&cluster->trouble.lends_nothing)) {
+    if (wanted == NULL || node == NULL || atomic_load(&cluster->trouble.no_delegations)) {
         return NULL;
     }
     grant = arena_alloc(rpc_call_arena(call),
@@ -106,7 +106,7 @@ void fake_commit_file(void *service, struct rpc_call *call, struct rpc_bytes byt
     reply.file_info = fake_make_info(cluster, node, rpc_call_arena(call));
     reply.delegation = grant == NULL ? NULL : &grant->delegation;
     reply.containers = grant == NULL ? NULL : &grant->containers;
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 void fake_make_file(void *service, struct rpc_call *call, struct rpc_bytes bytes)
@@ -142,7 +142,7 @@ void fake_make_file(void *service, struct rpc_call *call, struct rpc_bytes bytes
     grant = delegate_directory(cluster, directory->path, request->delegation, call);
     reply.delegation = grant == NULL ? NULL : &grant->delegation;
     reply.containers = grant == NULL ? NULL : &grant->containers;
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 void fake_make_directory(void *service, struct rpc_call *call, struct rpc_bytes bytes)
@@ -166,7 +166,7 @@ void fake_make_directory(void *service, struct rpc_call *call, struct rpc_bytes 
     reply.file_info = fake_make_info(cluster, node, rpc_call_arena(call));
     reply.delegation = grant == NULL ? NULL : &grant->delegation;
     reply.containers = grant == NULL ? NULL : &grant->containers;
-    fake_answer(cluster, call, &reply.base);
+    fake_reply(cluster, call, &reply.base);
 }
 
 /* Abort the pending long poll if it is @call or @call is NULL. It is detached under the lock, so no
@@ -210,7 +210,7 @@ void fake_cluster_await_watcher(struct fake_cluster *cluster)
     }
 }
 
-void fake_cluster_tell_rewritten(struct fake_cluster *cluster, const char *path)
+void fake_cluster_notify_rewritten(struct fake_cluster *cluster, const char *path)
 {
     const struct timespec pause = {.tv_nsec = 5000000};
     Alluxd__Posix__WatchedChange change = ALLUXD__POSIX__WATCHED_CHANGE__INIT;
@@ -236,7 +236,7 @@ void fake_cluster_tell_rewritten(struct fake_cluster *cluster, const char *path)
     }
 }
 
-/* There is only one client, so its cache stays valid. Only fake_cluster_tell_rewritten() replies to
+/* There is only one client, so its cache stays valid. Only fake_cluster_notify_rewritten() replies to
  * the polls after the first. */
 void fake_watch_changes(void *service, struct rpc_call *call, struct rpc_bytes bytes)
 {

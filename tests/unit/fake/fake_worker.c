@@ -113,16 +113,16 @@ static void read_message(void *service, struct rpc_call *call, struct rpc_bytes 
         fail_call(call, ALX_NOT_FOUND, "no such UFS file");
         return;
     }
-    if (fake_take(&cluster->trouble.reads_silent)) {
+    if (fake_consume_fault(&cluster->trouble.reads_silent)) {
         (void)close(fd); /* the call hangs until cancelled */
         return;
     }
-    if (fake_take(&cluster->trouble.reads_fail)) {
+    if (fake_consume_fault(&cluster->trouble.reads_fail)) {
         send_chunks(cluster, call, fd, start, length / 2, 0);
         fail_call(call, ALX_UNAVAILABLE, "the fake worker gave up");
-    } else if (fake_take(&cluster->trouble.reads_stall)) {
+    } else if (fake_consume_fault(&cluster->trouble.reads_stall)) {
         send_chunks(cluster, call, fd, start, length / 2, 0); /* then hang until cancelled */
-    } else if (fake_take(&cluster->trouble.reads_malformed)) {
+    } else if (fake_consume_fault(&cluster->trouble.reads_malformed)) {
         static const uint8_t bad[] = {0x0a, 0x03, 0x0a, 0x7f, 'x'}; /* data longer than its chunk */
 
         send_chunks(cluster, call, fd, start, length / 2, 0);
@@ -130,7 +130,7 @@ static void read_message(void *service, struct rpc_call *call, struct rpc_bytes 
         rpc_call_finish(call);
     } else {
         send_chunks(cluster, call, fd, start, length,
-                    fake_take(&cluster->trouble.reads_too_long) ? 1 : 0);
+                    fake_consume_fault(&cluster->trouble.reads_too_long) ? 1 : 0);
         rpc_call_finish(call);
     }
     (void)close(fd);
@@ -242,14 +242,14 @@ static void write_message(void *service, struct rpc_call *call, struct rpc_bytes
         fake_cache_path(cluster, state->file_id, path, sizeof(path));
         (void)pthread_mutex_unlock(&cluster->lock);
     }
-    if (state->to_ufs && fake_take(&cluster->trouble.ufs_writes_fail)) {
+    if (state->to_ufs && fake_consume_fault(&cluster->trouble.ufs_writes_fail)) {
         free(state);
         rpc_call_set_state(call, NULL);
         fail_call(call, ALX_INTERNAL, "the fake UFS is broken");
         return;
     }
     state->fd = !state->to_ufs && (atomic_load(&cluster->trouble.worker_full) ||
-                                   fake_take(&cluster->trouble.blocks_refused))
+                                   fake_consume_fault(&cluster->trouble.blocks_refused))
                     ? -1
                     : open(path, O_CREAT | O_WRONLY | O_CLOEXEC, 0644);
     if (state->fd < 0) {
@@ -426,11 +426,11 @@ static void serve_open(struct cache_handle_session *session,
 
     cluster->counts.cache_handle_opens++;
     cluster->counts.cache_handle_misses += node != NULL && !node->cached;
-    if (fake_take(&cluster->trouble.open_expires)) {
+    if (fake_consume_fault(&cluster->trouble.open_expires)) {
         set_error(cache_reply, ALX_DEADLINE_EXCEEDED, "the UFS has not answered");
         return;
     }
-    if (fake_take(&cluster->trouble.open_aborts) ||
+    if (fake_consume_fault(&cluster->trouble.open_aborts) ||
         (node != NULL && node->has_ufs && node->ufs_length != request->length_bytes)) {
         set_error(cache_reply, ALX_ABORTED, "the UFS file is another one");
         return;
@@ -491,7 +491,7 @@ static void serve_commit(struct cache_handle_session *session,
         return;
     }
     fake_cache_path(cluster, handle->file_id, path, sizeof(path));
-    if (fake_take(&cluster->trouble.commits_fail)) {
+    if (fake_consume_fault(&cluster->trouble.commits_fail)) {
         set_error(cache_reply, ALX_INTERNAL, "the fake worker does not want it");
         return;
     }
@@ -526,7 +526,7 @@ static void serve_request(struct cache_handle_session *session,
     struct fake_node *node;
 
     if (request->op == CACHE_HANDLE_CLOSE && request->cache_handle_id == 0) {
-        (void)fake_take(&cluster->trouble.commit_probes);
+        (void)fake_consume_fault(&cluster->trouble.commit_probes);
     }
     while (
         atomic_load(&cluster->trouble.handles_silent) ||

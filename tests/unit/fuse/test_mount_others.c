@@ -18,7 +18,7 @@ static void a_new_file_replaces_another_clients_unless_exclusive(void **state)
     }
     mount_it(&mounted, &(struct fake_options){0}, NULL);
     fake_cluster_await_watcher(mounted.cluster); /* otherwise fchmod(2) looks the file up */
-    atomic_store(&mounted.trouble->lent_ms, 600000);
+    atomic_store(&mounted.trouble->delegation_ms, 600000);
     fake_fill(theirs, sizeof(theirs), 0, 7);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         size_t bytes = strlen(cases[i].text);
@@ -101,7 +101,7 @@ static void a_new_file_is_merged_only_with_appends(void **state)
         skip();
     }
     mount_it(&mounted, &(struct fake_options){0}, "attr_timeout=0");
-    atomic_store(&mounted.trouble->lends_nothing, true);
+    atomic_store(&mounted.trouble->no_delegations, true);
     for (unsigned rewritten = 0; rewritten < 2; rewritten++) {
         int fd = open(at_mount(&mounted, "f"), O_CREAT | O_TRUNC | O_WRONLY, 0644);
 
@@ -139,7 +139,7 @@ static void opening_a_replaced_file_gets_the_new_version(void **state)
     assert_int_equal(read(fd, &byte, 1), 1);
     fake_cluster_rewrite(mounted.cluster, "/f", 200, 2);
     assert_int_equal(fstat(fd, &status), 0);
-    fake_cluster_tell_rewritten(mounted.cluster, "/f");
+    fake_cluster_notify_rewritten(mounted.cluster, "/f");
     check_file(&mounted, "f", 200, 2);
     assert_int_equal(close(fd), 0);
     unmount_it(&mounted);

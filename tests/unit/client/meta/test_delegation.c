@@ -59,7 +59,7 @@ static struct fixture start_with_delegation(void)
 {
     struct fixture fixture = fixture_start(&(struct fake_options){0});
 
-    atomic_store(&fixture.trouble->lent_ms, 600000);
+    atomic_store(&fixture.trouble->delegation_ms, 600000);
     alx_status_free(make_directory(&fixture, "/d"));
     return fixture;
 }
@@ -257,11 +257,11 @@ static void lost_replies_create_a_file_once(void **state)
     unsigned count = 0;
 
     (void)state;
-    atomic_store(&fixture.trouble->lose_answers, 2);
+    atomic_store(&fixture.trouble->lose_replies, 2);
     write_and_close(file, "one"); /* reported together with its completion */
     check_content(&fixture, "/d/a", "one");
     file = create(&fixture, "/d/b");
-    atomic_store(&fixture.trouble->lose_answers, 2);
+    atomic_store(&fixture.trouble->lose_replies, 2);
     assert_ok(alx_fs_list(fixture.fs, "/d", &list, count_entry, &count, &err), err);
     assert_int_equal(count, 2);
     write_and_close(file, "two"); /* already reported */
@@ -356,7 +356,7 @@ static void without_a_delegation_the_master_creates_the_files(void **state)
     struct fixture fixture = fixture_start(&(struct fake_options){0});
 
     (void)state;
-    atomic_store(&fixture.trouble->lends_nothing, true);
+    atomic_store(&fixture.trouble->no_delegations, true);
     alx_status_free(make_directory(&fixture, "/d"));
     for (unsigned i = 0; i < 10; i++) {
         char path[32];
@@ -368,8 +368,8 @@ static void without_a_delegation_the_master_creates_the_files(void **state)
     assert_int_equal(fake_cluster_counts(fixture.cluster).makes, 0);
     assert_int_equal(fake_cluster_counts(fixture.cluster).creates, 10);
     /* The client requests a delegation on an existing directory after a few creates. */
-    atomic_store(&fixture.trouble->lends_nothing, false);
-    atomic_store(&fixture.trouble->lent_ms, 600000);
+    atomic_store(&fixture.trouble->no_delegations, false);
+    atomic_store(&fixture.trouble->delegation_ms, 600000);
     for (unsigned i = 0; i < 20 && fake_cluster_counts(fixture.cluster).makes == 0; i++) {
         char path[32];
 

@@ -184,13 +184,13 @@ static void retry_after_a_lost_reply_is_idempotent(void **state)
     struct alx_error err;
 
     (void)state;
-    atomic_store(&fixture.trouble->lose_answers, 1);
+    atomic_store(&fixture.trouble->lose_replies, 1);
     assert_ok(alx_fs_mkdir(fixture.fs, "/d", &mkdir, &err), err);
-    atomic_store(&fixture.trouble->lose_answers, 1);
+    atomic_store(&fixture.trouble->lose_replies, 1);
     assert_ok(alx_fs_rename(fixture.fs, "/d", "/e", ALX_RENAME_NEW, &err), err);
-    atomic_store(&fixture.trouble->lose_answers, 1);
+    atomic_store(&fixture.trouble->lose_replies, 1);
     assert_ok(alx_fs_rename(fixture.fs, "/e", "/f", ALX_RENAME_REPLACE, &err), err);
-    atomic_store(&fixture.trouble->lose_answers, 1);
+    atomic_store(&fixture.trouble->lose_replies, 1);
     assert_ok(alx_fs_delete(fixture.fs, "/f", &delete, &err), err);
     assert_int_equal(fake_cluster_counts(fixture.cluster).operations_repeated, 4);
     fixture_stop(&fixture);
@@ -208,7 +208,7 @@ static void a_call_to_an_unavailable_master_times_out(void **state)
     atomic_store(&fixture.trouble->master_unavailable, 100000);
     assert_int_equal(alx_fs_get_status(fixture.fs, "/", ALX_SYNC_DEFAULT, &status, &err),
                      ALX_UNAVAILABLE);
-    assert_non_null(strstr(err.message, "the fake master is away"));
+    assert_non_null(strstr(err.message, "the fake master is unavailable"));
     atomic_store(&fixture.trouble->master_unavailable, 0);
     assert_ok(alx_fs_get_status(fixture.fs, "/", ALX_SYNC_DEFAULT, &status, &err), err);
     alx_status_free(status);
@@ -229,7 +229,7 @@ static void *reply_late(void *arg)
         (void)nanosleep(&pause, NULL);
     }
     (void)nanosleep(&late, NULL);
-    fake_cluster_answer_silent(arg);
+    fake_cluster_reply_to_held_calls(arg);
     return NULL;
 }
 

@@ -27,7 +27,7 @@ static enum alx_code read_lost(void (*meanwhile)(void), uint8_t data[LENGTH], st
 
     assert_ok(alx_file_open(fixture.fs, "/f", NULL, ALX_READ_DEFAULT, &file, err), *err);
     fake_cluster_lose_ufs(fixture.cluster, "/f");
-    atomic_store(&fixture.trouble->before_comparing, meanwhile);
+    atomic_store(&fixture.trouble->before_metadata_sync, meanwhile);
     enum alx_code code = alx_file_pread(file, data, LENGTH, 0, &got, err);
     assert_int_equal(got, code == ALX_OK ? LENGTH : 0);
     alx_file_cancel(file);
@@ -130,10 +130,10 @@ static void a_replacement_survives_cancel_after_a_lost_reply(void **state)
     assert_ok(alx_file_create(fixture.fs, "/.new", &create, &file, &err), err);
     assert_ok(alx_file_write(file, "new", 3, &err), err);
     assert_ok(alx_file_complete(file, &err), err);
-    atomic_store(&fixture.trouble->lose_answers, 100000);
+    atomic_store(&fixture.trouble->lose_replies, 100000);
     assert_int_not_equal(alx_file_put_in_place(file, "/f", &(struct alx_existing){0}, &err),
                          ALX_OK);
-    atomic_store(&fixture.trouble->lose_answers, 0);
+    atomic_store(&fixture.trouble->lose_replies, 0);
     alx_file_cancel(file);
     assert_ok(alx_fs_get_status(fixture.fs, "/f", ALX_SYNC_NEVER, &status, &err), err);
     assert_int_equal(status->length_bytes, 3);
