@@ -484,10 +484,9 @@ static void a_changed_file_is_reloaded(void **state)
         (void)close(fd);
         pause_ms(5);
         (void)stat(at_mount(&mounted, "f"), &status);
-        if (fake_cluster_counts(mounted.cluster).cache_handle_opens > 50) {
-            break;
-        }
     }
+    assert_int_equal(status.st_size, 90000);
+    check_file(&mounted, "f", 90000, 6);
     unmount_it(&mounted);
 }
 
