@@ -6,6 +6,15 @@
 #include <inttypes.h>
 #include <string.h>
 
+static enum alx_code fail_stale(struct fs_call *call)
+{
+    const Alluxd__Posix__ClaimFilePRequest *request = call->request;
+
+    return alx_fail_posix(&call->err, ALX_ABORTED, ESTALE,
+                          "file %" PRId64 " was changed or deleted by another client",
+                          request->file_id);
+}
+
 /* Set call->path to the file's present path, and check the request. Under the namespace lock. */
 static enum alx_code check_request(struct fs_call *call)
 {
@@ -17,11 +26,8 @@ static enum alx_code check_request(struct fs_call *call)
     enum alx_code code;
 
     if (!namespace_path(ns, (uint64_t)request->file_id, path) ||
-        (request->has_staging_id &&
-         (!namespace_get(ns, (uint64_t)request->staging_id, &staging) || staging.completed))) {
-        return alx_fail_posix(&call->err, ALX_ABORTED, ESTALE,
-                              "file %" PRId64 " was changed or deleted by another client",
-                              request->file_id);
+        (request->has_staging_id && !namespace_get(ns, (uint64_t)request->staging_id, &staging))) {
+        return fail_stale(call);
     }
     call->path = arena_strdup(call->arena, path);
     if (call->path == NULL) {
@@ -40,6 +46,9 @@ static enum alx_code check_request(struct fs_call *call)
     }
     if (code == ALX_OK && request->has_staging_id) {
         code = fs_check_rewritable(call, &staging, "the staging file");
+    }
+    if (code == ALX_OK && request->has_staging_id && staging.completed) {
+        code = fail_stale(call);
     }
     return code != ALX_OK ? code
                           : namespace_check_claim(ns, &found.inode, (uint64_t)request->staging_id,
