@@ -421,9 +421,11 @@ void cli_progress(const char *format, ...)
 
 bool cli_should_retry(const struct alx_error *err, uint64_t *since_ms)
 {
+    /* An attempt that starts just before the client's deadline ends with a timeout. */
+    bool unreachable = err->code == ALX_UNAVAILABLE || err->code == ALX_DEADLINE_EXCEEDED;
     uint64_t now_ms = clock_mono_ms(clock_real());
 
-    if (err->code != ALX_UNAVAILABLE || (*since_ms != 0 && now_ms >= *since_ms + UNAVAILABLE_MS)) {
+    if (!unreachable || (*since_ms != 0 && now_ms >= *since_ms + UNAVAILABLE_MS)) {
         return false;
     }
     if (*since_ms == 0) {
