@@ -17,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 import pytest
 
-from conftest import DEADLINE_S, ROOT, stop_process, wait_until, web_json
+from conftest import DEADLINE_S, RETRY, ROOT, stop_process, wait_until, web_json
 from masters import PATIENT, Masters
 from mounts import mounted, needs_fuse
 from wire import Channel, common_pb2, meta_master_pb2
@@ -356,7 +356,7 @@ def test_properties_are_updated_at_run_time_and_survive_a_restart(make_node):
     node.start()
 
     def update(*pairs):
-        done = node.alluxio("fsadmin", "updateConf", *pairs, check=False)
+        done = node.alluxio(f"-D{RETRY}={DEADLINE_S // 2}s", "fsadmin", "updateConf", *pairs, check=False)
         return done.returncode, done.stdout
 
     def is_unpersisted(name):
