@@ -120,7 +120,7 @@ static void silent_workers_lost_workers_and_full_tiers_are_reported(void **state
         (void)register_worker(master.blocks, host, 1000);
     }
     sim_clock_advance_ms(&clock, 5000);
-    expect_problem(&master, 1, "error", "of 8 workers: ");
+    expect_problem(&master, 1, "error", "from 8 workers: ");
     expect_problem(&master, 1, "error", " and 3 more");
     expect_problem(&master, 2, "note", "A tier is full on 7 workers: full-");
     expect_problem(&master, 3, NULL, NULL); /* 7,010 of 8,000 bytes */
