@@ -240,7 +240,8 @@ enum alx_code alx_file_create(struct alx_fs *fs, const char *path,
     type = fs_write_type(fs, normal, options->write_type);
     if (type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__NONE) {
         file_free(file);
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "%s=NONE: what is written would be kept nowhere",
+        return alx_fail(err, ALX_INVALID_ARGUMENT,
+                        "%s=NONE: written data would not be stored anywhere",
                         CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT);
     }
     apply_default_ttl(fs, normal, options);
