@@ -47,6 +47,11 @@ def test_status_shows_the_problems_of_the_web_page(make_node):
     assert summary["healthy"] and summary["filesToBePersisted"] == 1
     assert summary["capacityBytes"] == 64 << 20
 
+    node.alluxio("fs", "rm", "/waiting")
+    node.alluxio("fsadmin", "decommissionWorker", "--addresses",
+                 f"{node.host.address}:{node.worker_web_port}", "--wait", "0s", check=False)
+    wait_until(lambda: "error: All workers are decommissioned" in status().stdout, "it is degraded")
+
 
 @pytest.mark.parametrize("program", ["alluxio", "alluxio-master", "alluxio-worker", "alluxio-fuse"])
 def test_version_names_alluxd_and_alluxio(make_node, program):

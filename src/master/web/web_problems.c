@@ -217,6 +217,18 @@ unsigned web_silent_workers(const struct master *master)
     return silent;
 }
 
+static bool are_all_leaving(const struct master *master, struct arena *arena)
+{
+    const struct block_worker_filter staying = {.live = true};
+    Alluxio__Grpc__Block__WorkerInfo **workers;
+    struct alx_error err;
+    size_t count;
+
+    return block_master_workers(master->blocks, &staying, arena, &workers, &count, &err) ==
+               ALX_OK &&
+           count == 0;
+}
+
 static void find_workers(struct problems *problems, const struct master *master)
 {
     Alluxio__Grpc__Block__WorkerInfo **workers;
@@ -239,6 +251,9 @@ static void find_workers(struct problems *problems, const struct master *master)
     if (count == 0) {
         add_problem(problems, LEVEL_ERROR, "workers",
                     "No worker is running: no file can be read or written through the cache.");
+    } else if (are_all_leaving(master, arena)) {
+        add_problem(problems, LEVEL_ERROR, "workers",
+                    "All workers are decommissioned or stopping: no worker takes new data.");
     }
     found = name_workers(workers, count, web_silent_s(master->conf), names, sizeof(names));
     if (found > 0) {
