@@ -14,7 +14,7 @@ import pytest
 
 from conftest import DEADLINE_S, free_ports, master_metric, stop_process, wait_until
 from mounts import mounted, needs_fuse
-from test_ahead import metrics
+from test_prefetch import metrics
 
 pytestmark = needs_fuse
 
