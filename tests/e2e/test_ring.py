@@ -13,7 +13,7 @@ from contextlib import suppress
 import pytest
 
 import mounts
-from conftest import DEADLINE_S, stop_process, wait_until
+from conftest import DEADLINE_S, binaries, stop_process, wait_until
 from mounts import is_mounted, mounted, needs_fuse
 from test_read_only import test_file_changed_in_the_ufs_is_read_completely as check_ufs_change
 from test_trouble import test_close_reports_a_failed_mmap_writeback as check_failed_writeback
@@ -155,3 +155,8 @@ def test_mount_exits_while_in_use(make_node, how):
             assert not is_mounted(mount.point)
         mount.start()
         assert (mount.point / "f").read_bytes() == b"f" * 100_000
+
+
+def test_conflicts_with_other_clients_do_not_deadlock():
+    """Run these unit tests on the ring, where a reply is sent only when its operation returns."""
+    subprocess.run([binaries().parent / "tests/fuse_test_mount_others"], check=True, timeout=240)

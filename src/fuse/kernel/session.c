@@ -364,38 +364,64 @@ struct invalidation {
     struct pool_job job;
     struct session *session;
     fuse_ino_t ino;
+    char name[]; /* an entry of the directory @ino; empty: the pages of the file @ino */
 };
+
+static void invalidate(struct session *session, fuse_ino_t ino, const char *name)
+{
+    if (name[0] == '\0') {
+        session_invalidate_pages(session, ino);
+    } else {
+        session_invalidate_entry(session, ino, name);
+    }
+}
 
 static void run_invalidation(struct pool_job *job)
 {
     struct invalidation *invalidation = container_of(job, struct invalidation, job);
 
-    session_invalidate_pages(invalidation->session, invalidation->ino);
+    invalidate(invalidation->session, invalidation->ino, invalidation->name);
     free(invalidation);
 }
 
-void session_invalidate_pages_after_reply(struct session *session, fuse_ino_t ino)
+static void invalidate_after_reply(struct session *session, fuse_ino_t ino, const char *name)
 {
+    size_t name_bytes = strlen(name) + 1;
     struct invalidation *invalidation;
     struct alx_error err;
 
     if (!ring_is_ring_thread()) {
-        session_invalidate_pages(session, ino);
+        invalidate(session, ino, name);
         return;
     }
     /* On the ring, the reply is sent only when the operation returns. Invalidating here would
-     * deadlock on the pages that the request has locked. */
-    invalidation = malloc(sizeof(*invalidation));
+     * deadlock on the pages or the directory that the request has locked. */
+    invalidation = calloc(1, sizeof(*invalidation) + name_bytes);
     if (invalidation == NULL) {
-        LOG_WARN("event=pages_kept ino=%llu error=\"out of memory\"", (unsigned long long)ino);
+        LOG_WARN("event=invalidation_failed ino=%llu error=\"out of memory\"",
+                 (unsigned long long)ino);
         return;
     }
-    *invalidation =
-        (struct invalidation){.job.run = run_invalidation, .session = session, .ino = ino};
+    invalidation->job.run = run_invalidation;
+    invalidation->session = session;
+    invalidation->ino = ino;
+    memcpy(invalidation->name, name, name_bytes);
     if (pool_submit(session->invalidate_pool, &invalidation->job, &err) != ALX_OK) {
         free(invalidation);
-        LOG_WARN("event=pages_kept ino=%llu error=\"%s\"", (unsigned long long)ino, err.message);
+        LOG_WARN("event=invalidation_failed ino=%llu error=\"%s\"", (unsigned long long)ino,
+                 err.message);
     }
+}
+
+void session_invalidate_pages_after_reply(struct session *session, fuse_ino_t ino)
+{
+    invalidate_after_reply(session, ino, "");
+}
+
+void session_invalidate_entry_after_reply(struct session *session, fuse_ino_t directory,
+                                          const char *name)
+{
+    invalidate_after_reply(session, directory, name);
 }
 
 void session_invalidate_entry(struct session *session, fuse_ino_t directory, const char *name)

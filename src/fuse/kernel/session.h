@@ -81,6 +81,9 @@ void session_extend_file(struct session *session, fuse_ino_t ino, uint64_t lengt
 void session_invalidate_pages_after_reply(struct session *session, fuse_ino_t ino);
 /* Invalidate the kernel's dentry. Blocks while an operation changes the directory. */
 void session_invalidate_entry(struct session *session, fuse_ino_t directory, const char *name);
+/* Like session_invalidate_entry(), after replying to a request that locks the directory. */
+void session_invalidate_entry_after_reply(struct session *session, fuse_ino_t directory,
+                                          const char *name);
 
 /* Like session_invalidate_entry(), but keep anything that is mounted on or below the name. */
 void session_expire_entry(struct session *session, fuse_ino_t directory, const char *name);

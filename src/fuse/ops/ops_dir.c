@@ -316,7 +316,7 @@ void op_rename(fuse_req_t request, fuse_ino_t parent, const char *name, fuse_ino
     }
     (void)fuse_reply_err(request, 0);
     if (misnamed) { /* only now: the kernel locks the directory until the reply */
-        session_invalidate_entry(mount->session, new_parent, new_name);
+        session_invalidate_entry_after_reply(mount->session, new_parent, new_name);
     }
 }
 
