@@ -9,24 +9,25 @@
 #   bench   the baselines for scripts/bench (fio, iperf3, h2load, nghttpd, rclone, s3fs)
 #
 # The default is build and test. Prints nothing if all packages are installed. Requires root or
-# sudo, which is used only for apt-get. Written for Debian 12; on systems without apt-get, it lists
-# the packages to install.
+# sudo, which is used only for apt-get. Written for Debian 12 and 13; on systems without apt-get, it
+# lists the packages to install.
 set -u
 fail() {
     echo "install-deps: $*" >&2
     exit 1
 }
 
-build=(gcc libc6-dev cmake ninja-build pkgconf ccache git ca-certificates fuse3 curl
+build=(gcc libc6-dev cmake ninja-build pkgconf ccache git ca-certificates fuse3 curl python3
     protobuf-compiler protobuf-c-compiler libprotobuf-c-dev
     libuv1-dev libnghttp2-dev libraft-dev librocksdb-dev libfuse3-dev liburing-dev libjansson-dev libexpat1-dev
-    libmicrohttpd-dev libcurl4-openssl-dev libssl-dev libjemalloc-dev zlib1g-dev
-    libcmocka-dev)
+    libmicrohttpd-dev libcurl4-openssl-dev libssl-dev libjemalloc-dev zlib1g-dev)
 ceph=(ceph-mon ceph-osd ceph-mds radosgw ceph-fuse ceph-common libcephfs2 curl)
-test=("${ceph[@]}" python3 python3-pytest python3-pytest-xdist python3-pytest-timeout
+test=("${ceph[@]}" libcmocka-dev python3-pytest python3-pytest-xdist python3-pytest-timeout
     python3-protobuf python3-grpcio python3-grpc-tools
-    clang clang-format-14 libclang-rt-14-dev util-linux procps fio)
-java=(maven openjdk-17-jdk-headless)
+    clang libclang-rt-dev util-linux iproute2 procps fio)
+# Other versions of clang-format produce a different layout, and only Debian 12 has this one.
+if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then test+=(clang-format-14); fi
+java=(maven default-jdk-headless)
 bench=(fio iperf3 nghttp2-client nghttp2-server rclone s3fs curl)
 
 [ $# -gt 0 ] || set -- build test
@@ -67,5 +68,5 @@ echo "Installing ${missing[*]} ..."
 # If the first attempt fails, update the package lists: they may be empty or stale.
 apt install --no-install-recommends "${missing[@]}" ||
     { apt update && apt install --no-install-recommends "${missing[@]}"; } ||
-    { tail -n 20 "$log" >&2; fail "apt-get failed (see above): check the network, and that this is Debian 12"; }
+    { tail -n 20 "$log" >&2; fail "apt-get failed (see above): check the network, and that this is Debian 12 or 13"; }
 echo "Installed in $SECONDS s"
