@@ -2,12 +2,46 @@
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
-foreach(lib libuv libcurl libnghttp2 libprotobuf-c liblz4 rocksdb fuse3 liburing jansson expat libmicrohttpd openssl
-        jemalloc zlib)
-    pkg_check_modules(${lib} REQUIRED IMPORTED_TARGET ${lib})
+
+# Find the libraries, and report all that are missing or too old in one message.
+set(missing)
+foreach(wanted libuv>=1.44 libcurl>=7.80 libnghttp2>=1.52 libprotobuf-c>=1.4 rocksdb>=7.8
+        fuse3>=3.14 liburing>=2.3 jansson>=2.14 expat>=2.4 libmicrohttpd>=0.9.71 openssl>=3.0
+        jemalloc>=5.2 zlib>=1.2.11 liblz4)
+    string(REGEX MATCH "^[^>]+" lib ${wanted})
+    pkg_check_modules(${lib} QUIET IMPORTED_TARGET ${wanted})
+    if(NOT ${lib}_FOUND)
+        execute_process(COMMAND ${PKG_CONFIG_EXECUTABLE} --modversion ${lib} ERROR_QUIET
+            OUTPUT_VARIABLE found OUTPUT_STRIP_TRAILING_WHITESPACE)
+        if(NOT found)
+            set(found none)
+        endif()
+        string(APPEND missing "  ${wanted} (found: ${found})\n")
+    endif()
 endforeach()
+
+# alx_require_function(NAME HEADER WHAT LIBS...): report WHAT as missing unless NAME exists. Only
+# success is cached, so that CMake notices an upgrade.
+include(CheckSymbolExists)
+function(alx_require_function name header what)
+    set(CMAKE_REQUIRED_DEFINITIONS -D_GNU_SOURCE)
+    set(CMAKE_REQUIRED_LIBRARIES ${ARGN})
+    check_symbol_exists(${name} ${header} HAVE_${name})
+    if(NOT HAVE_${name})
+        unset(HAVE_${name} CACHE)
+        set(missing "${missing}  ${what} (${name}() was not found)\n" PARENT_SCOPE)
+    endif()
+endfunction()
+alx_require_function(closefrom unistd.h "glibc>=2.34")
+if(libnghttp2_FOUND) # distributions backport this function, so the version number is not enough
+    alx_require_function(nghttp2_option_set_stream_reset_rate_limit nghttp2/nghttp2.h
+        "libnghttp2>=1.57, or one with the fix for CVE-2023-44487" PkgConfig::libnghttp2)
+endif()
+if(missing)
+    message(FATAL_ERROR "These libraries are missing or too old:\n${missing}"
+        "On Debian 12 or 13, run scripts/install-deps.sh build.")
+endif()
 find_library(RAFT_ARCHIVE libraft.a REQUIRED) # see src/master/journal/journal_store.c
-pkg_check_modules(cmocka REQUIRED IMPORTED_TARGET cmocka)
 
 set(debug -g)
 if(ALLUXD_SANITIZE)
@@ -30,7 +64,7 @@ if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_6
     # that is several times slower than calling the C library.
     target_compile_options(alx_flags INTERFACE -mstringop-strategy=libcall)
 endif()
-if(ALLUXD_WERROR)
+if(ALLUXD_WERROR AND NOT ALLUXD_FUZZ) # the code is free of warnings only with GCC
     target_compile_options(alx_flags INTERFACE -Werror)
 endif()
 if(ALLUXD_FUZZ)

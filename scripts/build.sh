@@ -6,8 +6,9 @@
 #   tsan      with ThreadSanitizer
 #   fuzz      only the libFuzzer programs, in build/fuzz/fuzz (requires clang)
 #
-# Further arguments are passed to CMake, as in: scripts/build.sh release -DALLUXD_WERROR=OFF
-# JOBS sets the number of parallel compile jobs (default: one per core).
+# Further arguments are passed to CMake, which remembers them. For example, -DALLUXD_WERROR=ON turns
+# warnings into errors. JOBS sets the number of parallel compile jobs (default: one per core), and
+# TARGETS limits the build to the targets that it names.
 set -u
 top=$(cd "$(dirname "$0")/.." && pwd)
 fail() {
@@ -23,6 +24,7 @@ fuzz) targets=(fuzzers) ;;
 -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;
 *) fail "unknown build type \"$kind\": expected release, asan, tsan or fuzz" ;;
 esac
+[ -z "${TARGETS:-}" ] || read -ra targets <<<"$TARGETS"
 for tool in cmake ninja protoc-c; do
     command -v $tool >/dev/null || fail "$tool not found: run scripts/install-deps.sh"
 done

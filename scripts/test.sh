@@ -143,7 +143,8 @@ builds() {
     "$python" -m pytest --collect-only -q -p no:cacheprovider tests/e2e >"$logs/python.out" 2>&1 &
     for kind in $to_build; do
         start=$SECONDS
-        "$top/scripts/build.sh" "$kind" >"$logs/build-$kind.out" 2>&1
+        "$top/scripts/build.sh" "$kind" -DALLUXD_WERROR=ON -DALLUXD_REQUIRE_TESTS=ON \
+            >"$logs/build-$kind.out" 2>&1
         echo "$? $((SECONDS - start))" >"$logs/build-$kind.new"
         mv "$logs/build-$kind.new" "$logs/build-$kind.rc"
     done

@@ -72,12 +72,15 @@ if(ALLUXD_FUZZ)
     endforeach()
 endif()
 
-# Check source formatting if clang-format 14, the version used to format the sources, is installed.
+# Check source formatting. Only clang-format 14 will do: other versions produce a different layout.
 find_program(CLANG_FORMAT clang-format-14)
 file(GLOB_RECURSE formatted CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/*.[ch]
     ${CMAKE_SOURCE_DIR}/tests/*.[ch])
 if(CLANG_FORMAT AND NOT ALLUXD_SANITIZE)
     add_test(NAME format COMMAND ${CLANG_FORMAT} --dry-run -Werror ${formatted})
+elseif(NOT ALLUXD_SANITIZE)
+    add_test(NAME format COMMAND echo "skipped: clang-format-14 is not installed")
+    set_tests_properties(format PROPERTIES SKIP_REGULAR_EXPRESSION "skipped: ")
 endif()
 
 # Check the .proto files against the table of Alluxio 2.9.3's descriptors. Use the system Python,
