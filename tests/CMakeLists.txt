@@ -144,11 +144,15 @@ if(TARGET alx_client AND TARGET alx_fuse)
 endif()
 
 # Start the slowest tests first, so that the others run in parallel with them.
-foreach(slow client/test_data client/test_namespace client/test_spill fuse/test_mount master/test_copy_job
-        master/test_far_disk master/test_fs_store master/test_journal master/test_journal_alone
-        master/test_journal_cluster master/test_journal_copy master/test_metastore master/test_metastore_rocks
-        master/test_namespace master/test_namespace_replay master/test_state_crash master/test_watchers
-        ufs/test_trees ufs/test_ufs_suite worker/test_store worker/test_worker)
+foreach(slow client/test_namespace client/test_read client/test_spill client/test_write
+        fuse/test_mount master/test_copy_job master/test_far_disk master/test_fs_store
+        master/test_journal master/test_journal_alone master/test_journal_cluster
+        master/test_journal_copy master/test_metastore master/test_metastore_rocks
+        master/test_namespace master/test_namespace_attributes master/test_namespace_replay
+        master/test_state_crash master/test_watchers ufs/test_trees ufs/test_ufs_suite
+        worker/test_cache_handle_server worker/test_service worker/test_store worker/test_store_disk
+        worker/test_store_eviction worker/test_store_restart worker/test_store_tiers
+        worker/test_store_write worker/test_worker)
     if(TEST unit/${slow})
         set_tests_properties(unit/${slow} PROPERTIES COST 100 LABELS long)
     endif()

@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 from conftest import often
-from test_master import ALWAYS_SYNC, MUST_CACHE, common, create, node, put, root  # noqa: F401
+from master_calls import ALWAYS_SYNC, MUST_CACHE, common, create, node, put, root  # noqa: F401
 
 ALWAYS = common(syncIntervalMs=ALWAYS_SYNC)
 

@@ -12,7 +12,7 @@ import grpc
 import pytest
 
 from conftest import DEADLINE_S, wait_until
-from test_master import UNAVAILABLE, create
+from master_calls import UNAVAILABLE, create
 from test_trouble import needs_root
 from wire import Channel
 

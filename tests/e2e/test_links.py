@@ -11,7 +11,7 @@ import pytest
 
 from conftest import WRITE_TYPES, wait_until
 from mounts import mounted, needs_fuse
-from test_master import fails
+from master_calls import fails
 from wire import Channel
 
 pytestmark = needs_fuse

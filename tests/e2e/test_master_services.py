@@ -10,8 +10,8 @@ import urllib.request
 import pytest
 
 from conftest import often, wait_until, web_json
-from test_master import (INVALID_ARGUMENT, MUST_CACHE, NOT_FOUND, FakeWorker, create,
-                         fails)
+from master_calls import (INVALID_ARGUMENT, MUST_CACHE, NOT_FOUND, FakeWorker, create,
+                          fails)
 from wire import Channel, block_master_pb2, common_pb2, file_system_master_pb2 as fs_pb2
 
 CONF = "MetaMasterConfigurationService"

@@ -118,6 +118,9 @@ void fake_fail(struct fake_cluster *cluster, struct rpc_call *call, enum alx_cod
 bool fake_is_repeated(struct fake_cluster *cluster, const Alluxio__Grpc__File__FsOpPId *id);
 Alluxio__Grpc__File__FileInfo *fake_make_info(struct fake_cluster *cluster,
                                               const struct fake_node *node, struct arena *arena);
+uint64_t fake_count_children(struct fake_cluster *cluster, const char *path);
+Alluxio__Grpc__WorkerNetAddress *fake_worker_address(struct fake_cluster *cluster, const char *host,
+                                                     struct arena *arena);
 
 /* fake_posix.c */
 void fake_commit_file(void *service, struct rpc_call *call, struct rpc_bytes bytes);
