@@ -32,7 +32,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/e2e"))
 from conftest import DEADLINE_S, Node, free_ports  # noqa: E402
 from masters import PATIENT, Masters  # noqa: E402
 from mounts import mounted  # noqa: E402
-from watched import CONF, expressions, names  # noqa: E402
+from monitoring import CONF, expressions, names  # noqa: E402
 
 # These return data only after a failure or a rare event.
 MAY_BE_EMPTY = ("alerts.yml:", "Oldest persist wait", "Queue length", "Checkpoint age")

@@ -1,4 +1,4 @@
-include_directories(${CMAKE_CURRENT_SOURCE_DIR}) # effort.h
+include_directories(${CMAKE_CURRENT_SOURCE_DIR}) # iterations.h
 # Test code does little work itself, and optimising it took a third of the build time.
 add_compile_options(-O0)
 
@@ -145,7 +145,7 @@ endif()
 
 # Start the slowest tests first, so that the others run in parallel with them.
 foreach(slow client/test_namespace client/test_read client/test_spill client/test_write
-        fuse/test_mount master/test_copy_job master/test_far_disk master/test_fs_store
+        fuse/test_mount master/test_copy_job master/test_slow_metastore master/test_fs_ufs
         master/test_journal master/test_journal_alone master/test_journal_cluster
         master/test_journal_copy master/test_metastore master/test_metastore_rocks
         master/test_namespace master/test_namespace_attributes master/test_namespace_replay

@@ -31,7 +31,8 @@ DEADLINE_S = 60 if "ALLUXD_SLOW" not in os.environ else 180  # for every wait in
 SANITIZER = os.environ.get("ALLUXD_SANITIZED")  # "asan", "tsan" or None
 RETRY = "alluxio.user.rpc.retry.max.duration"
 WRITE_TYPES = ["MUST_CACHE", "CACHE_THROUGH", "THROUGH", "ASYNC_THROUGH"]
-LONGEST = ("test_hdfs", "test_faults", "test_partitions", "test_posix", "test_restarts", "test_trouble")
+LONGEST = ("test_hdfs", "test_faults", "test_partitions", "test_posix", "test_restarts",
+           "test_storage_faults")
 # These tests start a node for each of many parameter sets. scripts/test.sh runs only the given
 # number of sets, evenly spaced. `scripts/test.sh all` and plain pytest run all of them.
 FEWER = {
@@ -61,7 +62,7 @@ class Ports:
 
     def __init__(self):
         self.claim = None
-        self.turn = None
+        self.cycle = None
 
     def take_block(self):
         for first in range(self.FIRST, self.LAST, self.BLOCK):
@@ -74,8 +75,8 @@ class Ports:
         raise RuntimeError(f"every port from {self.FIRST} to {self.LAST} is taken")
 
     def next(self):
-        self.turn = self.turn or self.take_block()
-        for port in itertools.islice(self.turn, self.BLOCK):
+        self.cycle = self.cycle or self.take_block()
+        for port in itertools.islice(self.cycle, self.BLOCK):
             with socket.socket() as probe:
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
                 try:
@@ -94,7 +95,7 @@ def free_ports(count):
     return [PORTS.next() for _ in range(count)]
 
 
-def often(times):
+def iterations(times):
     """Return an iteration count: `times`, or a fifth of it under a sanitizer, which is slow and
     finds its errors in the first iterations."""
     return times if SANITIZER is None else -(-times // 5)
@@ -406,7 +407,7 @@ class Reports:
     def __init__(self):
         self.folder = Path(tempfile.mkdtemp(prefix="alluxd-reports-"))
         atexit.register(shutil.rmtree, self.folder, True)
-        self.told = set()
+        self.reported = set()
         self.options = {name: os.environ.get(name, "")
                         for name in ("ASAN_OPTIONS", "UBSAN_OPTIONS", "TSAN_OPTIONS")}
 
@@ -417,12 +418,12 @@ class Reports:
 
     def new(self):
         texts = []
-        for path in sorted(set(self.folder.iterdir()) - self.told):
+        for path in sorted(set(self.folder.iterdir()) - self.reported):
             text = path.read_text(errors="replace")
             # Suppressions can leave an empty leak report.
             if re.search("ERROR: |WARNING: ThreadSanitizer|runtime error", text):
                 texts.append(f"{path.name}:\n{text[:REPORT_CHARACTERS]}")
-                self.told.add(path)
+                self.reported.add(path)
         return "\n".join(texts)
 
 

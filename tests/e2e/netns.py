@@ -84,7 +84,7 @@ class Network:
         pairs = [[self.hosts.index(a), self.hosts.index(b)] for a in some for b in others]
         self.tell(cut=self.rules["cut"] + pairs + ([] if one_way else [[b, a] for a, b in pairs]))
 
-    def disturb(self, delay_s, loss):
+    def impair(self, delay_s, loss):
         """Delay each packet by `delay_s`, and drop it with probability `loss`."""
         self.tell(delay_s=delay_s, loss=loss)
 

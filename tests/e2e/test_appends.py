@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from conftest import often, wait_until, worker_metric
+from conftest import iterations, wait_until, worker_metric
 from mounts import mounted, needs_fuse
 
 pytestmark = needs_fuse
@@ -41,7 +41,7 @@ def test_appended_data_is_visible_on_all_mounts(typed_node):
         (one.point / "log").write_bytes(content)
         with open(two.point / "log", "rb", buffering=0) as old:
             assert old.read(10) == content[:10]
-            for step in range(often(20)):
+            for step in range(iterations(20)):
                 line = rng.randbytes(rng.choice([1, 100, 100000]))
                 append(points[step % 2] / "log", line)
                 content += line
@@ -63,7 +63,7 @@ def test_a_file_that_was_appended_to_can_be_changed_anywhere(typed_node):
         path = mount.point / "f"
         content = bytearray(rng.randbytes(LONG))
         path.write_bytes(content)
-        for _ in range(often(25)):
+        for _ in range(iterations(25)):
             with open(path, "r+b", buffering=0) as file:
                 for _ in range(rng.randrange(1, 4)):
                     at, data = rng.randrange(len(content)), rng.randbytes(rng.choice([1, 5000]))
@@ -389,7 +389,7 @@ def open_log(path):
 
 def test_several_mounts_write_one_log(node):
     """Some writers keep the file open, others reopen it for each line."""
-    count = often(30)
+    count = iterations(30)
 
     def write(writer, point):
         number, lines = -1, [b"%d.%d.%s\n" % (writer, i, b"x" * (i * 977 % 5000)) for i in range(count)]

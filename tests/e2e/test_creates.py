@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from conftest import often, wait_until
+from conftest import iterations, wait_until
 from mounts import Mount, mounted, needs_fuse
 
 pytestmark = needs_fuse
@@ -46,7 +46,7 @@ def test_one_of_two_mounts_wins_each_name(two):
     won = [set(), set()]
 
     def race(side):
-        for i in range(often(300)):
+        for i in range(iterations(300)):
             try:
                 make(two[side] / f"d/{i}", str(side).encode())
                 won[side].add(i)
@@ -59,7 +59,7 @@ def test_one_of_two_mounts_wins_each_name(two):
     for thread in threads:
         thread.join()
     assert not won[0] & won[1]
-    assert won[0] | won[1] == set(range(often(300)))
+    assert won[0] | won[1] == set(range(iterations(300)))
     for side in (0, 1):
         for i in won[side]:
             assert (two[0] / f"d/{i}").read_bytes() == str(side).encode()
@@ -74,7 +74,7 @@ def test_two_mounts_create_the_same_names_without_o_excl(two):
     failed, stale = [], []
 
     def race(side):
-        for i in range(often(600)):
+        for i in range(iterations(600)):
             path = two[side] / f"d/{i // 3}"
             try:
                 make(path, contents[side], os.O_TRUNC)
@@ -170,13 +170,13 @@ def test_closed_files_survive_a_killed_master(node):
         (mount.point / "d").mkdir()
         kept = []
         for attempt in range(4):
-            for i in range(often(50)):
+            for i in range(iterations(50)):
                 kept.append(f"{attempt}-{i}")
                 make(mount.point / "d" / kept[-1], kept[-1].encode() * (i % 3))
             node.master.kill()
             node.start_master()
         for i, name in enumerate(kept):
-            assert (mount.point / "d" / name).read_bytes() == name.encode() * (i % often(50) % 3)
+            assert (mount.point / "d" / name).read_bytes() == name.encode() * (i % iterations(50) % 3)
 
 
 @pytest.mark.parametrize("open_s", [0, 0.3])

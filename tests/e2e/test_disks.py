@@ -13,7 +13,7 @@ import pytest
 
 from conftest import DEADLINE_S, wait_until
 from master_calls import UNAVAILABLE, create
-from test_trouble import needs_root
+from test_storage_faults import needs_root
 from wire import Channel
 
 FILES = 300

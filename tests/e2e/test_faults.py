@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from conftest import (cache_file_of, flip_bit, often, random_bytes, stop_process, wait_until,
+from conftest import (cache_file_of, flip_bit, iterations, random_bytes, stop_process, wait_until,
                       worker_metric)
 from load import ANSWER_S, RETRY_S, Load, expected, loaded, told
 from mounts import Mount, mounted, needs_fuse
@@ -228,12 +228,12 @@ def test_the_scrubber_finds_flipped_bits_in_the_cache(make_node):
 def test_a_full_tier_still_serves(make_node):
     node = make_node({"alluxio.worker.ramdisk.size": "16MB",
                       "alluxio.user.file.writetype.default": "CACHE_THROUGH"}).start()
-    for i in range(often(40)):
+    for i in range(iterations(40)):
         (node.ufs / f"f{i}").write_bytes(random_bytes(random.Random(i), 4 << 20))
     mount = Mount(node).start()
     try:
         for _ in range(2):
-            for i in range(often(40)):
+            for i in range(iterations(40)):
                 assert (mount.point / f"f{i}").read_bytes() == random_bytes(random.Random(i), 4 << 20)
     finally:
         mount.close()
@@ -332,21 +332,21 @@ def test_renames_race_with_the_end_of_a_write(make_node, write_type):
                       "alluxio.worker.block.heartbeat.interval": "20ms"}).start()
     rng = random.Random(write_type)
     with mounted(node) as mount:
-        for i in range(often(300)):
+        for i in range(iterations(300)):
             path = mount.point / f"r{i}"
             path.write_bytes(f"content of {i} ".encode() * rng.choice([1, 10, 10000]))
             time.sleep(rng.random() * 0.04)  # the width of the race window
             path.rename(mount.point / f"r{i}x")
             (mount.point / f"r{i}x").rename(path)
         for folder in (mount.point, node.ufs):
-            for i in range(often(300)):
+            for i in range(iterations(300)):
                 path = folder / f"r{i}"
                 wait_until(path.exists, f"{path} exists")
                 piece = f"content of {i} ".encode()
                 data = path.read_bytes()
                 assert data and data == piece * (len(data) // len(piece)), path
                 assert len(data) // len(piece) in (1, 10, 10000), path
-        wait_until(lambda: len(list(node.ufs.iterdir())) == often(300), "nothing else is left in the UFS")
+        wait_until(lambda: len(list(node.ufs.iterdir())) == iterations(300), "nothing else is left in the UFS")
 
 
 def write_or_fail(file):

@@ -15,7 +15,7 @@ from pathlib import Path
 import grpc
 import pytest
 
-from conftest import binaries, often, wait_until
+from conftest import binaries, iterations, wait_until
 
 SERVER = Path(os.environ.get("RPC_ECHO_SERVER", binaries().parent / "tests/rpc_echo_server"))
 CALL_S = 120  # timeout for any call, long enough for sanitizer builds
@@ -254,7 +254,7 @@ def test_streams_share_a_connection_fairly(channel):
 def test_calls_from_many_threads(server):
     def work(number):
         with server.channel() as channel:
-            for i in range(often(200)):
+            for i in range(iterations(200)):
                 body = f"{number} {i}".encode()
                 assert unary(channel, "Pooled" if i % 2 else "Unary", body) == body
 

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 
-from conftest import often
+from conftest import iterations
 from master_calls import (ALREADY_EXISTS, ALWAYS_SYNC, ASYNC_THROUGH, CACHE_THROUGH,
                           FAILED_PRECONDITION, FakeWorker, INVALID_ARGUMENT, MUST_CACHE, NOT_FOUND,
                           PERMISSION_DENIED, UNKNOWN, common, create, fails, mode, names, operation,
@@ -164,7 +164,7 @@ def test_an_ordinary_user_can_remove_a_tree_of_maximum_depth(node, root, alice):
     """The removal visits every directory in the namespace and, if persisted, in the UFS."""
     root.fs("CreateDirectory", path="/t", options={"mode": mode(0o777)})
     for write_type in (MUST_CACHE, CACHE_THROUGH):
-        alice.fs("CreateDirectory", path="/t" + "/d" * often(2000),
+        alice.fs("CreateDirectory", path="/t" + "/d" * iterations(2000),
                  options={"recursive": True, "writeType": write_type})
         alice.fs("Remove", path="/t/d", options={"recursive": True})
         assert alice.list("/t") == [] and not (node.ufs / "t/d").exists()

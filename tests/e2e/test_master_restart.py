@@ -8,7 +8,7 @@ import time
 import grpc
 import pytest
 
-from conftest import DEADLINE_S, often, wait_until
+from conftest import DEADLINE_S, iterations, wait_until
 from master_calls import ALREADY_EXISTS, NOT_FOUND, create, fails
 from master_calls import node, root  # noqa: F401
 from wire import Channel
@@ -101,7 +101,7 @@ def test_a_missing_root_ufs_is_reported_in_one_line(make_node):
 
 def make_paths(node, prefix):
     channel = Channel(node.master_address)
-    paths = {f"/{prefix}/d{i % 7}/f{i}" for i in range(often(300))}
+    paths = {f"/{prefix}/d{i % 7}/f{i}" for i in range(iterations(300))}
     for path in sorted(paths):
         create(channel, path, recursive=True)
     channel.close()

@@ -9,7 +9,7 @@ import urllib.request
 
 import pytest
 
-from conftest import often, wait_until, web_json
+from conftest import iterations, wait_until, web_json
 from master_calls import (INVALID_ARGUMENT, MUST_CACHE, NOT_FOUND, FakeWorker, create,
                           fails)
 from wire import Channel, block_master_pb2, common_pb2, file_system_master_pb2 as fs_pb2
@@ -96,7 +96,7 @@ def test_each_registration_message_is_acknowledged_before_the_stream_ends(node, 
 
 
 def test_a_registration_of_a_million_blocks_is_accepted(root):
-    blocks = [number << 24 for number in range(1000, 1000 + often(1_000_000))]
+    blocks = [number << 24 for number in range(1000, 1000 + iterations(1_000_000))]
     worker = FakeWorker(root)
     worker.register_by_stream(blocks)
     # None of them belongs to a file.

@@ -9,7 +9,7 @@ import time
 import grpc
 import pytest
 
-from conftest import DEADLINE_S, often, wait_until
+from conftest import DEADLINE_S, iterations, wait_until
 from master_calls import (ALREADY_EXISTS, ALWAYS_SYNC, ASYNC_THROUGH, CACHE_THROUGH,
                           FAILED_PRECONDITION, INVALID_ARGUMENT, MUST_CACHE, NOT_FOUND,
                           PERMISSION_DENIED, UNAVAILABLE, UNKNOWN, common, create, fails, mode,
@@ -158,13 +158,13 @@ def test_create_does_not_shadow_an_unloaded_ufs_file(node, root):
 def test_a_large_ufs_directory_is_listed_completely(node, root):
     directory = node.ufs / "big"
     directory.mkdir()
-    for number in range(often(20000)):
+    for number in range(iterations(20000)):
         (directory / f"{number:05d}").touch()
     start = time.monotonic()
     infos = root.list("/big")
     print("listed 20,000 in", time.monotonic() - start)
-    assert names(infos) == [f"{number:05d}" for number in range(often(20000))]
-    assert root.status("/big").length == often(20000)
+    assert names(infos) == [f"{number:05d}" for number in range(iterations(20000))]
+    assert root.status("/big").length == iterations(20000)
 
 
 def test_concurrent_loads_create_one_set_of_inodes(node, root):

@@ -14,7 +14,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from conftest import WRITE_TYPES, master_metric, often, random_bytes, wait_until, worker_metric
+from conftest import WRITE_TYPES, iterations, master_metric, random_bytes, wait_until, worker_metric
 from mounts import Mount, mounted, needs_fuse
 
 pytestmark = needs_fuse
@@ -44,7 +44,7 @@ def node(make_node):
 def make_tree(root, files=300, seed=7):
     """Directories three deep, files from empty to a few hundred KiB, odd names."""
     rng = random.Random(seed)
-    for i in range(often(files)):
+    for i in range(iterations(files)):
         folder = root / f"d{i % 7}" / f"sub {i % 3}" / "ü"
         folder.mkdir(parents=True, exist_ok=True)
         (folder / f"file-{i:05d}.bin").write_bytes(random_bytes(rng, rng.choice([0, 1, 100, 5000, 200000])))
@@ -298,9 +298,9 @@ def test_a_killed_mount_can_be_mounted_again(node, mount):
 def test_listing_a_large_directory(node, mount):
     folder = node.ufs / "large"
     folder.mkdir()
-    for i in range(often(12000)):
+    for i in range(iterations(12000)):
         (folder / f"{i:06d}").touch()
-    assert sorted(os.listdir(mount.point / "large")) == [f"{i:06d}" for i in range(often(12000))]
+    assert sorted(os.listdir(mount.point / "large")) == [f"{i:06d}" for i in range(iterations(12000))]
     assert filecmp.dircmp(folder, mount.point / "large").left_only == []
 
 
@@ -357,7 +357,7 @@ def test_modes_set_during_a_persist_reach_the_ufs(node):
     with mounted(node, properties=["alluxio.user.file.writetype.default=ASYNC_THROUGH"]) as mount:
         def work(thread):
             rng = random.Random(thread)
-            for number in range(often(250)):
+            for number in range(iterations(250)):
                 path = mount.point / f"{thread}-{number}"
                 path.write_bytes(b"secret")
                 time.sleep(rng.random() * 0.03)

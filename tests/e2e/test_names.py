@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from conftest import often, stop_process, wait_until
+from conftest import iterations, stop_process, wait_until
 from mounts import mounted, needs_fuse
 from wire import Channel
 
@@ -114,7 +114,7 @@ def test_a_name_removed_by_another_client_can_be_recreated(node, mount):
 @pytest.mark.sanitized
 def test_truncating_opens_race_with_unlink_and_rename(mount):
     """In any order, every remaining name can be opened and no data is lost."""
-    rounds, problems, stale = often(150), [], []
+    rounds, problems, stale = iterations(150), [], []
     path = mount.point / "f"
 
     def empty():
@@ -168,7 +168,7 @@ def test_a_read_during_truncation_returns_no_zeros(mount, how):
     thread = threading.Thread(target=read)
     thread.start()
     try:
-        for _ in range(often(15)):
+        for _ in range(iterations(15)):
             if how == "truncate":
                 os.truncate(path, 0)
             with open(path, "r+b", buffering=0, opener=lambda name, flags: os.open(

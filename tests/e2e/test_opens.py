@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from conftest import often, wait_until
+from conftest import iterations, wait_until
 from mounts import mounted, needs_fuse
 
 pytestmark = needs_fuse
@@ -271,7 +271,7 @@ def test_no_write_is_lost_beside_a_mapping_of_the_same_page(node, options, times
         child.start()
         assert ready.wait(60)
         lost = 0
-        for number in range(1, often(times)):
+        for number in range(1, iterations(times)):
             to = fd if opened == "once" else os.open(path, WRITE)
             assert os.pwrite(to, number.to_bytes(8, "little"), 0) == 8
             if to != fd:
@@ -281,7 +281,7 @@ def test_no_write_is_lost_beside_a_mapping_of_the_same_page(node, options, times
         child.join()
         os.close(fd)
         assert lost == 0
-        assert path.read_bytes()[:8] == (often(times) - 1).to_bytes(8, "little")
+        assert path.read_bytes()[:8] == (iterations(times) - 1).to_bytes(8, "little")
 
 
 def write_and_verify(path, number, end, wrong):

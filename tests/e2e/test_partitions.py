@@ -117,11 +117,11 @@ def test_a_leader_that_vanishes_while_another_fetches_its_checkpoint_is_replaced
     for master in others:
         master.start_master(wait=False)
     old = cluster.wait_for_leader()
-    network.disturb(0.2, 0)  # slows down the checkpoint fetch
+    network.impair(0.2, 0)  # slows down the checkpoint fetch
     behind.start_master(wait=False)
     wait_until(lambda: "event=checkpoint_fetch " in behind.master.text(), "the checkpoint fetch starts", pause_s=0.01)
     network.cut([old.host], [host for host in network.hosts if host is not old.host])
-    network.disturb(0, 0)
+    network.impair(0, 0)
     # A standby that blocked on the fetch would take 30 s.
     wait_until(lambda: cluster.leader() not in (old, None), "another master leads", 25 * SLOW)
     network.heal()
@@ -144,7 +144,7 @@ def test_a_standby_that_receives_nothing_causes_no_election(network, cluster, mo
 
 
 def test_a_slow_and_lossy_link_causes_no_failure_or_election(network, cluster, mount):
-    network.disturb(0.1, 0.05)
+    network.impair(0.1, 0.05)
     with loaded(mount, 4) as loads:
         for _ in range(2):  # as above
             before = terms(cluster)

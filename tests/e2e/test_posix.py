@@ -12,7 +12,7 @@ import urllib.request
 
 import pytest
 
-from conftest import WRITE_TYPES, free_ports, often, wait_until, worker_metric
+from conftest import WRITE_TYPES, free_ports, iterations, wait_until, worker_metric
 from mounts import mounted, needs_fuse
 
 pytestmark = needs_fuse
@@ -97,7 +97,7 @@ def test_concurrent_opens_write_to_the_same_version(mount):
     file = mount.point / "f"
 
     def count(at):
-        for _ in range(often(250)):
+        for _ in range(iterations(250)):
             with open(file, "r+b", buffering=0) as out:
                 before = os.pread(out.fileno(), 1, at)[0]
                 os.pwrite(out.fileno(), bytes([before + 1]), at)
@@ -108,7 +108,7 @@ def test_concurrent_opens_write_to_the_same_version(mount):
         thread.start()
     for thread in threads:
         thread.join()
-    assert file.read_bytes() == bytes([often(250)] * 8)
+    assert file.read_bytes() == bytes([iterations(250)] * 8)
 
 
 def test_concurrent_truncating_opens_all_succeed(mount):
@@ -118,7 +118,7 @@ def test_concurrent_truncating_opens_all_succeed(mount):
     failed = []
 
     def rewrite(mark):
-        for _ in range(often(150)):
+        for _ in range(iterations(150)):
             try:
                 with open(file, "wb", buffering=0) as out:
                     out.write(mark)
@@ -455,7 +455,7 @@ def test_a_concurrent_listing_does_not_resurrect_a_removed_name(mount):
     for lister in listers:
         lister.start()
     try:
-        for step in range(often(150)):
+        for step in range(iterations(150)):
             first, second = folder / f"a{step}", folder / f"b{step}"
             first.write_bytes(b"x")
             first.chmod(0o600)

@@ -9,8 +9,9 @@ import urllib.request
 
 import pytest
 
-import watched
-from conftest import Daemon, free_ports, often, random_bytes, stop_process, wait_until, worker_metric
+import monitoring
+from conftest import (Daemon, free_ports, iterations, random_bytes, stop_process, wait_until,
+                      worker_metric)
 from mounts import mounted, needs_fuse
 
 pytestmark = needs_fuse
@@ -82,7 +83,7 @@ def test_a_tree_read_in_order_is_prefetched(make_node):
         assert len(names) / 4 < worker_metric(node, "LeasesForeseen") <= mount.metric("AheadFiles") <= len(names)
         assert 0 < mount.metric("AheadOpensUsed") <= mount.metric("AheadOpens") <= len(names)
         # All three daemons have done some work, so check the metrics that conf/ refers to here.
-        assert watched.missing(map(metrics, (node.web_port, node.worker_web_port, mount.port))) == {}
+        assert monitoring.missing(map(metrics, (node.web_port, node.worker_web_port, mount.port))) == {}
     total = sum(len(content(*name)) for name in names)
     wait_until(lambda: worker_metric(node, "BytesReadUfsAll") >= total, "all is counted")
     assert worker_metric(node, "BytesReadUfsAll") == total  # nothing is read twice
@@ -159,7 +160,7 @@ def test_files_change_or_disappear_while_others_are_read(make_node):
         gone = names[-1]
         (node.ufs / f"{gone[0]:02d}/{gone[1]:02d}").unlink()
         # Each read returns the prefetched version or the current one, never a mixture.
-        for name in names[100:100 + often(150)]:
+        for name in names[100:100 + iterations(150)]:
             assert mount.read(*name) in (content(*name), content(*name, 1))
         with pytest.raises(OSError):
             mount.read(*gone)

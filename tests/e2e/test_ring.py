@@ -16,7 +16,7 @@ import mounts
 from conftest import DEADLINE_S, binaries, stop_process, wait_until
 from mounts import is_mounted, mounted, needs_fuse
 from test_read_only import test_file_changed_in_the_ufs_is_read_completely as check_ufs_change
-from test_trouble import test_close_reports_a_failed_mmap_writeback as check_failed_writeback
+from test_storage_faults import test_close_reports_a_failed_mmap_writeback as check_failed_writeback
 
 SLOW = 5 if os.environ.get("ALLUXD_SLOW") else 1
 PARAMETER = "/sys/module/fuse/parameters/enable_uring"
@@ -159,4 +159,4 @@ def test_mount_exits_while_in_use(make_node, how):
 
 def test_conflicts_with_other_clients_do_not_deadlock():
     """Run these unit tests on the ring, where a reply is sent only when its operation returns."""
-    subprocess.run([binaries().parent / "tests/fuse_test_mount_others"], check=True, timeout=240)
+    subprocess.run([binaries().parent / "tests/fuse_test_mount_conflicts"], check=True, timeout=240)

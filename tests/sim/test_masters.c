@@ -17,7 +17,7 @@
 
 #include "common/base/arena.h"
 #include "common/base/log.h"
-#include "effort.h"
+#include "iterations.h"
 
 #define RECOVERY_MS 20000u       /* long enough for every client to get its reply */
 #define EPISODE_OPERATIONS 1500u /* operations between fault-free periods */
@@ -120,7 +120,8 @@ static uint64_t env_or_default(const char *name, uint64_t otherwise)
 
 static void namespace_is_linearizable_under_faults(void **state)
 {
-    uint64_t first = env_or_default("SIM_FIRST", 1), seeds = env_or_default("SIM_SEEDS", EFFORT(8));
+    uint64_t first = env_or_default("SIM_FIRST", 1),
+             seeds = env_or_default("SIM_SEEDS", ITERATIONS(8));
     uint64_t operations = env_or_default("SIM_STEPS", 1500);
 
     (void)state;
@@ -137,7 +138,7 @@ static void injected_bugs_are_detected(void **state)
 {
     (void)state;
     /* a long search, or a run under a memory checker */
-    if (getenv("SIM_SEEDS") != NULL || FEWER > 1) {
+    if (getenv("SIM_SEEDS") != NULL || ITERATIONS_DIVISOR > 1) {
         skip();
     }
     for (enum plant plant = PLANT_NONE + 1; plant < PLANTS; plant++) {

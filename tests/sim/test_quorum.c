@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "effort.h"
+#include "iterations.h"
 
 static void propose(struct world *world)
 {
@@ -56,7 +56,7 @@ static unsigned seed_count(unsigned few)
 {
     const char *text = getenv("SIM_SEEDS"); /* set for a long search */
 
-    return text == NULL ? EFFORT(few) : (unsigned)strtoul(text, NULL, 10);
+    return text == NULL ? ITERATIONS(few) : (unsigned)strtoul(text, NULL, 10);
 }
 
 static void a_new_cluster_elects_a_leader(void **state)

@@ -10,7 +10,7 @@
 
 #include "common/base/io_memory.h"
 #include "common/base/random.h"
-#include "effort.h"
+#include "iterations.h"
 
 #define OPTIONS_MAX 32u
 #define THREADS 16u
@@ -30,7 +30,7 @@ static struct suite {
     char base[64];
     unsigned listed;
     struct alx_error err;
-} suite = {.listed = EFFORT(LISTED)};
+} suite = {.listed = ITERATIONS(LISTED)};
 
 #define ASSERT_OK(call) assert_ok(call, &suite.err)
 

@@ -1,5 +1,5 @@
 /* Persisting a directory while it is delegated to a client. */
-#include "store_fixture.h"
+#include "master_fixture.h"
 
 #include "master/persist/persist_ancestors.h"
 

@@ -1,7 +1,7 @@
 /* UFS files that grow in place: the UFS is changed first, then the journal. Covers a master crash
  * between the two, a full UFS and external changes. */
 #include "common/base/messages.h"
-#include "store_fixture.h"
+#include "master_fixture.h"
 
 static struct alx_error append_result; /* injected error; OK: return the UFS's result */
 static uint64_t old_id;

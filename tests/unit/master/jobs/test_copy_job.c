@@ -1,6 +1,6 @@
 /* Copy jobs on a complete master. A fake worker creates the copies through the master's RPCs, and
  * persists them unless a UFS error is injected. All files are empty. */
-#include "store_fixture.h"
+#include "master_fixture.h"
 
 #include "alluxd/worker.pb-c.h"
 #include "common/base/messages.h"

@@ -14,13 +14,13 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
-#include "effort.h"
+#include "iterations.h"
 #include "master/journal/journal.h"
 #include "namespace_fixture.h"
 
 #define CHANGES_MAX 200000u
 #define IN_FLIGHT 32u
-#define ROUNDS (3u + EFFORT(9u))
+#define ROUNDS (3u + ITERATIONS(9u))
 
 struct shared {
     _Atomic uint32_t started;                  /* names below this number were proposed */

@@ -15,7 +15,7 @@
 
 #include "common/base/ids.h"
 #include "common/base/map.h"
-#include "effort.h"
+#include "iterations.h"
 #include "master/metastore/metastore.h"
 #include "master/metastore/metastore_rocks.h"
 
@@ -467,7 +467,7 @@ static void a_scan_sees_all_in_order_and_can_stop(void **state)
 /* ---------------------------------------------------------------- against a model */
 
 #define MODEL_SLOTS 3000u
-#define MODEL_STEPS EFFORT(60000u)
+#define MODEL_STEPS ITERATIONS(60000u)
 
 struct model_inode {
     bool exists;
@@ -622,7 +622,7 @@ static void a_file_takes_less_than_eighty_bytes(void **state)
 
 static void memory_is_released_after_a_mass_delete(void **state)
 {
-    const unsigned count = EFFORT(MANY);
+    const unsigned count = ITERATIONS(MANY);
     uint64_t before = metastore_bytes(store);
 
     (void)state;
@@ -636,7 +636,7 @@ static void memory_is_released_after_a_mass_delete(void **state)
 
 /* ---------------------------------------------------------------- loading */
 
-#define LOADED EFFORT(300000u)
+#define LOADED ITERATIONS(300000u)
 
 static bool count_visit(void *context, const struct inode_view *inode)
 {

@@ -7,7 +7,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
-#include "effort.h"
+#include "iterations.h"
 #include "master/namespace/namespace_internal.h"
 #include "namespace_fixture.h"
 

@@ -746,7 +746,7 @@ static void readers_see_whole_changes_while_a_writer_works(void **state)
     for (unsigned i = 0; i < 3; i++) {
         assert_int_equal(pthread_create(&readers[i], NULL, run_reader, NULL), 0);
     }
-    for (unsigned i = 0; i < EFFORT(20000); i++) {
+    for (unsigned i = 0; i < ITERATIONS(20000); i++) {
         char name[32];
         uint64_t id;
 

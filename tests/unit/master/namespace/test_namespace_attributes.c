@@ -533,7 +533,7 @@ static void retried_operations_are_idempotent(void **state)
 static void the_last_hundred_thousand_operations_are_known(void **state)
 {
     (void)state;
-    if (FEWER > (fixture_folder[0] == '\0' ? 4 : 1)) {
+    if (ITERATIONS_DIVISOR > (fixture_folder[0] == '\0' ? 4 : 1)) {
         skip(); /* it cannot be scaled down, and takes minutes on disk under a sanitizer */
     }
     for (uint64_t i = 1; i <= 100002; i++) {

@@ -2,10 +2,10 @@
  * checkpoint, and across metastores. No damaged checkpoint may crash the loader. */
 #include <stdio.h>
 
-#include "effort.h"
+#include "iterations.h"
 #include "namespace_fixture.h"
 
-#define STEPS EFFORT(20000u)
+#define STEPS ITERATIONS(20000u)
 #define NAMES 30u
 
 struct log_entry {
@@ -404,7 +404,7 @@ static void loading_damaged_data_never_crashes(void **state)
     assert_true(namespace_save(ns, fixture_sink, &saved));
     copy = malloc(saved.length_bytes);
     assert_non_null(copy);
-    for (size_t at = 0; at < saved.length_bytes; at += FEWER) {
+    for (size_t at = 0; at < saved.length_bytes; at += ITERATIONS_DIVISOR) {
         static const uint8_t flips[] = {0x01, 0x80, 0xFF};
 
         for (unsigned i = 0; i < 4; i++) {
@@ -426,7 +426,7 @@ static void loading_damaged_data_never_crashes(void **state)
             namespace_free(loaded);
         }
     }
-    assert_true(refused > saved.length_bytes / FEWER);
+    assert_true(refused > saved.length_bytes / ITERATIONS_DIVISOR);
     free(copy);
     buf_deinit(&saved);
     namespace_free(ns);

@@ -15,7 +15,7 @@
 
 #include "common/metrics/metrics.h"
 #include "common/net/cache_handle.h"
-#include "effort.h"
+#include "iterations.h"
 #include "worker/store/index.h"
 #include "worker/store/store_internal.h"
 

@@ -314,7 +314,7 @@ static void check_index_is_written_later(struct fixture *fixture, const char *di
     assert_true(fill(file, 3, 1));
     (void)snprintf(other, sizeof(other), "%s/one/other", fixture->place.root);
     fill_disk(other);
-    for (unsigned i = 0; i < 2 + EFFORT(18); i++) {
+    for (unsigned i = 0; i < 2 + ITERATIONS(18); i++) {
         identity.content_hash = i;
         store_set_identity(file, &identity);
         store_run_once(fixture->store);

@@ -521,7 +521,7 @@ static void *hammer_thread(void *arg)
     struct store *store = hammer->fixture->store;
     uint8_t *want = malloc(MIB), *got = malloc(MIB);
 
-    for (unsigned i = 0; i < 100 + EFFORT(200); i++) {
+    for (unsigned i = 0; i < 100 + ITERATIONS(200); i++) {
         uint64_t number = 1 + (uint64_t)rand_r(&hammer->seed) % 24;
         struct file_facts facts = facts_of(number, MIB + number);
         struct cache_file *file;

@@ -16,7 +16,7 @@ import pytest
 
 from conftest import Node, wait_until
 from mounts import mounted, needs_fuse
-from test_trouble import needs_root
+from test_storage_faults import needs_root
 from wire import Channel, block_worker_pb2
 
 pytestmark = needs_fuse

@@ -4,7 +4,7 @@
 
 #include "common/base/messages.h"
 #include "master/fs/lister.h"
-#include "store_fixture.h"
+#include "master_fixture.h"
 
 /* ---------------------------------------------------------------- interrupted renames */
 

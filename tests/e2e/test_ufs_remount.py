@@ -11,7 +11,7 @@ import pytest
 
 from conftest import DEADLINE_S, RETRY, wait_until
 from mounts import mounted, needs_fuse
-from test_trouble import needs_root
+from test_storage_faults import needs_root
 
 SHORT = {"alluxio.user.rpc.retry.max.duration": "500ms", "alluxio.user.block.read.retry.max.duration": "500ms"}
 

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from conftest import often
+from conftest import iterations
 from master_calls import ALWAYS_SYNC, MUST_CACHE, common, create, node, put, root  # noqa: F401
 
 ALWAYS = common(syncIntervalMs=ALWAYS_SYNC)
@@ -45,9 +45,9 @@ def test_a_directory_removed_in_the_ufs_keeps_only_unpersisted_files(node, root,
 
 def test_a_large_directory_removed_in_the_ufs_disappears(node, root):  # noqa: F811
     (node.ufs / "large").mkdir()
-    for number in range(often(12000)):
+    for number in range(iterations(12000)):
         (node.ufs / "large" / str(number)).touch()
-    assert len(paths(root, "/large")) == often(12000)
+    assert len(paths(root, "/large")) == iterations(12000)
     shutil.rmtree(node.ufs / "large")
     assert "/large" not in paths(root)
 

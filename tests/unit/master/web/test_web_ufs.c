@@ -1,5 +1,5 @@
 /* The UFS status that the web port reports, on a master with a scripted UFS. */
-#include "store_fixture.h"
+#include "master_fixture.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

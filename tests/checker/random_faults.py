@@ -11,7 +11,7 @@ from fault_proxy import Fault, FaultProxy
 REFUSALS = {500: "InternalError", 503: "SlowDown", 403: "AccessDenied"}
 
 
-class Disturbed(FaultProxy):
+class RandomFaults(FaultProxy):
     """Injects a fault into `share` of the requests while `calm` is false."""
 
     def __init__(self, host, share, seed=0):

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from conftest import often, stop_process, wait_until
+from conftest import iterations, stop_process, wait_until
 from mounts import mounted, needs_fuse
 
 pytestmark = needs_fuse
@@ -241,7 +241,7 @@ def test_concurrent_readers_see_a_change_and_never_zeros(node, change, where):
         for reader in readers:
             reader.start()
         try:
-            for number in range(1, often(60)):
+            for number in range(1, iterations(60)):
                 path = here / str(number)
                 path.write_bytes(OLD)
                 state.value = 2 * number

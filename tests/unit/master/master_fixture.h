@@ -1,7 +1,7 @@
 /* Test fixture: a master that serves file system calls, and a UFS with hooks to inject events. The
  * state is global, so only one test can use it at a time. */
-#ifndef ALX_STORE_FIXTURE_H
-#define ALX_STORE_FIXTURE_H
+#ifndef ALX_MASTER_FIXTURE_H
+#define ALX_MASTER_FIXTURE_H
 
 #include <inttypes.h>
 #include <semaphore.h>
