@@ -84,8 +84,8 @@ static void note_staging(struct writer_handle *handle, const struct stat *status
                 written_ns == times_from_timespec(&handle->completed_as.st_mtim);
 
     handle->length_bytes = status->st_size;
-    handle->written_ns = written_ns;
     handle->modified_ns = told ? ALX_TIME_LEAVE : writer_modified_ns(handle, status);
+    handle->written_ns = written_ns; /* last: writers_get_written() reads it first */
 }
 
 /* Of what is read through the handle now. */

@@ -91,21 +91,22 @@ bool writers_get_written(struct writers *writers, struct node *node, struct writ
 {
     struct writer_handle *handle = writer_of_node(writers, node);
     struct stat status;
-    int64_t length_bytes;
+    int64_t length_bytes, noted_ns;
 
     if (handle == NULL) {
         return false;
     }
     length_bytes = handle->length_bytes;
+    noted_ns = handle->written_ns; /* first, so that modified_ns is at least as recent */
     out->modified_ns = handle->modified_ns;
-    out->changed_ns = times_whole_ms(handle->written_ns);
+    out->changed_ns = times_whole_ms(noted_ns);
     if (handle->backing_id > 0) {
         (void)pthread_mutex_lock(&writers->lock);
         if (handle->backing_fd >= 0 && fstat(handle->backing_fd, &status) == 0) {
             int64_t written_ns = times_from_timespec(&status.st_mtim);
 
             length_bytes = status.st_size;
-            if (written_ns != handle->written_ns) { /* by the kernel, since */
+            if (written_ns != noted_ns) { /* a passthrough write since then */
                 out->modified_ns = out->changed_ns = times_whole_ms(written_ns);
             }
         }
