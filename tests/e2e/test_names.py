@@ -271,6 +271,32 @@ def test_close_completes_a_file_opened_by_a_thread_that_exited(node, mount):
     master.close()
 
 
+def test_the_old_name_of_a_busy_directory_is_gone_when_another_clients_rename_returns(node, mount):
+    """A lookup in the directory may notice the rename before the invalidation arrives."""
+    node.alluxio("fs", "mkdir", "/d0")
+    directory = os.open(mount.point / "d0", os.O_DIRECTORY)
+    master = Channel(node.master_address)
+    done = threading.Event()
+
+    def look_up(name):
+        while not done.is_set():
+            os.access(name, os.F_OK, dir_fd=directory)
+
+    with ThreadPoolExecutor() as threads:
+        for name in "abc":
+            threads.submit(look_up, name)
+        try:
+            for i in range(iterations(50)):
+                assert (mount.point / f"d{i}").is_dir()
+                master.call("FileSystemMasterClientService", "Rename", path=f"/d{i}",
+                            dstPath=f"/d{i + 1}")
+                assert not (mount.point / f"d{i}").exists()
+        finally:
+            done.set()
+    os.close(directory)
+    master.close()
+
+
 def test_a_change_succeeds_despite_other_changes_before_its_reply(node):
     """The reply is delayed because a mount that caches the directories hangs."""
     for name in ("d", "e"):  # not through a mount, which would get a delegation for them

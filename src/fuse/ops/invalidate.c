@@ -1,6 +1,7 @@
 #include "fuse/ops/invalidate.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #include "client/meta/watch.h"
@@ -17,6 +18,11 @@
 #define MARGIN_MAX_NS 500000000u
 #define EXPIRE_ROUND_NS 400000000u /* under half the kernel's timeout for other files */
 
+struct old_name {
+    fuse_ino_t directory;
+    char name[LIMIT_NAME_BYTES + 1];
+};
+
 struct invalidator {
     struct mount *mount;
     struct watch *watch;
@@ -28,6 +34,8 @@ struct invalidator {
     bool caches_files_long; /* it does so for unchanging files: node_cache_long() */
     bool must_expire_all;   /* those files must be invalidated */
     uint64_t until_ns;
+    struct buf old_names;     /* of struct old_name: invalidator_before_move() */
+    pthread_mutex_t expiring; /* held while they are expired; taken before @lock */
 };
 
 /* Return true if the timeouts exceed the time that a change waits for us. The user then accepts
@@ -74,6 +82,43 @@ void invalidator_follow_rename(struct mount *mount, const char *path, uint64_t s
     if (node_missed_since(mount->nodes, since_ns)) {
         invalidate_path(mount, path, true);
     }
+}
+
+bool invalidator_before_move(struct mount *mount, struct node *node, struct node *new_directory,
+                             const char *new_name)
+{
+    struct invalidator *invalidator = mount->invalidator;
+    struct old_name old = {0};
+    bool queued;
+
+    if (invalidator == NULL ||
+        !node_kernel_name(mount->nodes, node_ino(mount->nodes, node), &old.directory, old.name) ||
+        (old.directory == node_ino(mount->nodes, new_directory) &&
+         strcmp(old.name, new_name) == 0)) {
+        return true;
+    }
+    (void)pthread_mutex_lock(&invalidator->lock);
+    queued = buf_append(&invalidator->old_names, &old, sizeof(old));
+    (void)pthread_mutex_unlock(&invalidator->lock);
+    return queued;
+}
+
+static void expire_old_names(struct invalidator *invalidator)
+{
+    struct buf names;
+
+    (void)pthread_mutex_lock(&invalidator->expiring);
+    (void)pthread_mutex_lock(&invalidator->lock);
+    names = invalidator->old_names;
+    invalidator->old_names = (struct buf){0};
+    (void)pthread_mutex_unlock(&invalidator->lock);
+    for (size_t at = 0; at < names.length_bytes; at += sizeof(struct old_name)) {
+        const struct old_name *old = (const void *)(names.data + at);
+
+        session_expire_entry(invalidator->mount->session, old->directory, old->name);
+    }
+    (void)pthread_mutex_unlock(&invalidator->expiring);
+    buf_deinit(&names);
 }
 
 /* Detach @node from its name. Existing opens keep it, and the next lookup gets a new node.
@@ -198,6 +243,7 @@ static void changed(void *context, const struct watch_change *change)
     } else if (change->renamed) {
         invalidate_detached_name(mount, change->path);
     }
+    expire_old_names(context);
 }
 
 /* The caller holds the lock. */
@@ -310,6 +356,7 @@ static void *guard(void *arg)
             (void)pthread_mutex_lock(&invalidator->lock);
         } else if (now_ns >= round_ns) {
             (void)pthread_mutex_unlock(&invalidator->lock);
+            expire_old_names(invalidator);
             invalidate_expired(mount, &expired);
             node_take_expired(mount->nodes, &expired);
             round_ns = clock_mono_ns(clock_real()) + EXPIRE_ROUND_NS;
@@ -340,6 +387,7 @@ enum alx_code invalidator_start(struct mount *mount, struct alx_error *err)
     }
     invalidator->mount = mount;
     (void)pthread_mutex_init(&invalidator->lock, NULL);
+    (void)pthread_mutex_init(&invalidator->expiring, NULL);
     (void)pthread_cond_init(&invalidator->wake, NULL);
     if (pthread_create(&invalidator->guard, NULL, guard, invalidator) != 0) {
         free(invalidator);
@@ -364,5 +412,7 @@ void invalidator_stop(struct invalidator *invalidator)
     (void)pthread_join(invalidator->guard, NULL);
     (void)pthread_cond_destroy(&invalidator->wake);
     (void)pthread_mutex_destroy(&invalidator->lock);
+    (void)pthread_mutex_destroy(&invalidator->expiring);
+    buf_deinit(&invalidator->old_names);
     free(invalidator);
 }

@@ -23,5 +23,10 @@ void invalidator_follow_rename(struct mount *mount, const char *path, uint64_t s
  * itself and be waiting for us. To avoid that deadlock, the kernel must then look up names each
  * time. */
 bool invalidator_keeps_names(const struct mount *mount);
+/* Call before node_move(). The invalidation for another client's rename may arrive after the move,
+ * and would then find no node at the old path. So this queues the old name, and the kernel's dentry
+ * is expired before that invalidation is acknowledged. Return false if out of memory. */
+ALX_MUST_USE bool invalidator_before_move(struct mount *mount, struct node *node,
+                                          struct node *new_directory, const char *new_name);
 
 #endif

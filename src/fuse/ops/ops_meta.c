@@ -9,6 +9,7 @@
 #include "common/base/times.h"
 #include "fuse/inode/truncate_wait.h"
 #include "fuse/kernel/identity.h"
+#include "fuse/ops/invalidate.h"
 #include "fuse/ops/ops.h"
 
 #define STATFS_BLOCK_BYTES 16384u
@@ -96,7 +97,8 @@ static enum alx_code step_to(fuse_req_t request, struct node *directory, const c
         }
         return look_up(request, directory, name, out_node, out_status, err);
     }
-    if (!node_move(mount->nodes, node, directory, name)) {
+    if (!invalidator_before_move(mount, node, directory, name) ||
+        !node_move(mount->nodes, node, directory, name)) {
         alx_status_free(status);
         node_forget(mount->nodes, node, 1);
         return alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, ENOMEM, "file handle: out of memory");
