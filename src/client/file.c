@@ -17,6 +17,7 @@
 
 #include "client/file_internal.h"
 #include "client/status/block_ref.h"
+#include "common/base/version.h"
 
 #define READ_AGAIN_MS 1000  /* best effort */
 #define UFS_CHECK_MS 1000   /* for checking the UFS file on open */
@@ -138,7 +139,7 @@ static enum alx_code open_local(struct alx_file *file, struct alx_error *err)
         }
         /* Fail if our deadline has passed, so that it does not restart with each read. The worker's
          * own deadline may expire earlier. */
-        if (error_is_interrupt(err) ||
+        if (error_is_interrupt(err) || protocol_is_mismatch(err) ||
             (code == ALX_DEADLINE_EXCEEDED && deadline_check(&deadline, &over) != ALX_OK)) {
             return code;
         }

@@ -718,7 +718,7 @@ static enum alx_code append_in_ufs(struct alx_file *file, const char *to,
         fs_changed(file->fs, file->status->path, false);
         return ALX_OK;
     }
-    if (code != ALX_UNIMPLEMENTED) { /* UNIMPLEMENTED: by the UFS, or by an older master */
+    if (code != ALX_UNIMPLEMENTED) { /* UNIMPLEMENTED: the UFS cannot append */
         return code;
     }
     alx_error_clear(err);

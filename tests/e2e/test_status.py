@@ -58,7 +58,7 @@ def test_version_names_alluxd_and_alluxio(make_node, program):
     node = make_node()
     version, _, commit = node.alluxio("version", "-r", "12").stdout.strip().partition("-")
     commit = f", commit {commit}" if commit else ""
-    line = rf"{program} \(Alluxd\) [\d.]+{commit}, compatible with Alluxio {version}\n"
+    line = rf"{program} \(Alluxd\) [\d.]+{commit}, protocol \d+, compatible with Alluxio {version}\n"
     assert re.fullmatch(line, node.run(program, "--version").stdout)
 
 

@@ -18,6 +18,7 @@
 #include "common/base/clock.h"
 #include "common/base/cond.h"
 #include "common/base/status.h"
+#include "common/base/version.h"
 
 #define STREAM_WAIT_MS 20u
 #define STREAM_DISTANCE_BYTES (8u << 20)
@@ -194,7 +195,8 @@ static bool is_final(const struct alx_error *err, bool from_ufs, unsigned attemp
     case ALX_DEADLINE_EXCEEDED:
         return false;
     default:
-        return err->posix == ENODATA /* archived */ || attempts >= ATTEMPTS_MAX;
+        return err->posix == ENODATA /* archived */ || protocol_is_mismatch(err) ||
+               attempts >= ATTEMPTS_MAX;
     }
 }
 

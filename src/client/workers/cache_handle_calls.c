@@ -110,10 +110,6 @@ enum alx_code cache_handle_read_again(struct cache_handle_client *client,
     enum alx_code code;
 
     ALX_ASSERT(count <= CACHE_HANDLE_READ_AGAIN_MAX);
-    if (atomic_load(&client->is_old)) {
-        return alx_fail(err, ALX_FAILED_PRECONDITION,
-                        "the local worker is too old for reports of repeated reads");
-    }
     for (size_t i = 0; i < count; i++) {
         cache_handle_put_id(digits + i * CACHE_HANDLE_ID_DIGITS, file_ids[i]);
     }
@@ -121,8 +117,6 @@ enum alx_code cache_handle_read_again(struct cache_handle_client *client,
     if (code == ALX_OK) {
         *out_broken = (exchange.reply.flags & CACHE_HANDLE_BROKEN) != 0;
         cache_handle_conn_unref(conn);
-    } else if (code == ALX_FAILED_PRECONDITION) {
-        atomic_store(&client->is_old, true);
     }
     return code;
 }
@@ -208,10 +202,8 @@ enum alx_code cache_handle_reclaim(struct cache_handle_client *client,
         return code;
     }
     again.id = exchange.reply.cache_handle_id;
-    /* An older worker created a new file instead, or the previous worker moved the file and died
-     * before it replied. */
-    if (exchange.fd_count > 0 || (fstat(handle->fd, &status) == 0 && status.st_nlink == 0)) {
-        cache_handle_close_fds(&exchange);
+    /* The previous worker moved the file and died before it replied. */
+    if (fstat(handle->fd, &status) == 0 && status.st_nlink == 0) {
         cache_handle_close(&again);
         return alx_fail(err, ALX_NOT_FOUND, "the local worker cannot return the staging file");
     }

@@ -247,7 +247,6 @@ static enum alx_code dial(struct cache_handle_client *client, struct cache_handl
     }
     client->failed_ns = 0;
     atomic_store(&client->unavailable_ns, 0);
-    atomic_store(&client->is_old, false); /* it may be another worker */
     conn->client = client;
     conn->fd = fd;
     (void)pthread_mutex_init(&conn->lock, NULL);
@@ -286,8 +285,7 @@ static void send_unsent(struct cache_handle_conn *conn)
         packet.head = (struct cache_handle_request){.magic = CACHE_HANDLE_MAGIC,
                                                     .op = CACHE_HANDLE_CLOSE,
                                                     .cache_handle_id = pop_unsent(conn)};
-        while (conn->closes_many && conn->unsent.length_bytes > 0 &&
-               packet.head.path_bytes < sizeof(packet.more)) {
+        while (conn->unsent.length_bytes > 0 && packet.head.path_bytes < sizeof(packet.more)) {
             cache_handle_put_id(packet.more + packet.head.path_bytes, pop_unsent(conn));
             packet.head.path_bytes += CACHE_HANDLE_ID_DIGITS;
         }
@@ -601,11 +599,17 @@ static enum alx_code receive_reply(struct cache_handle_conn *conn, struct exchan
         char text[CACHE_HANDLE_PACKET_MAX_BYTES - sizeof(struct cache_handle_reply)];
     } packet;
     size_t bytes = 0, text_bytes;
+    uint32_t other;
     enum alx_code code = cache_handle_recv(conn->fd, &packet, sizeof(packet), &bytes, exchange->fds,
                                            &exchange->fd_count, err);
 
     if (code != ALX_OK) {
         return code;
+    }
+    other = cache_handle_other_protocol(&packet, bytes);
+    if (other != 0) {
+        cache_handle_close_fds(exchange);
+        return protocol_fail_mismatch(err, "local worker", other, PROTOCOL_VERSION);
     }
     if (bytes < sizeof(packet.head) || packet.head.magic != CACHE_HANDLE_MAGIC ||
         packet.head.message_bytes != bytes - sizeof(packet.head) ||
@@ -620,8 +624,6 @@ static enum alx_code receive_reply(struct cache_handle_conn *conn, struct exchan
     memcpy(exchange->text, packet.text, text_bytes);
     exchange->text[text_bytes] = '\0';
     exchange->reply = packet.head;
-    conn->closes_many |=
-        exchange->request.op == CACHE_HANDLE_OPEN_MANY && packet.head.code == ALX_OK;
     return ALX_OK;
 }
 
@@ -644,7 +646,7 @@ static enum alx_code exchange_on(struct cache_handle_conn *conn, const struct de
     packet.head = exchange->request;
     packet.head.magic = CACHE_HANDLE_MAGIC;
     packet.head.path_bytes = (uint32_t)path_bytes;
-    *cache_handle_trace(&packet.head) = trace_request();
+    packet.head.trace = trace_request();
     if (path_bytes > 0) {
         memcpy(packet.bytes + sizeof(packet.head), exchange->path, path_bytes);
     }
@@ -659,6 +661,9 @@ static enum alx_code exchange_on(struct cache_handle_conn *conn, const struct de
             return code;
         }
         code = receive_reply(conn, exchange, err);
+        if (code != ALX_OK && protocol_is_mismatch(err)) {
+            return code;
+        }
     }
     if (code != ALX_OK) {
         kill_conn(conn);

@@ -67,7 +67,7 @@ ALX_MUST_USE enum alx_code cache_handle_reclaim(struct cache_handle_client *clie
                                                 struct cache_handle *handle, struct alx_error *err);
 
 /* Send CACHE_HANDLE_READ_AGAIN for at most CACHE_HANDLE_READ_AGAIN_MAX files. *out_broken reports
- * CACHE_HANDLE_BROKEN. A worker that is too old for it is asked only once. */
+ * CACHE_HANDLE_BROKEN. */
 ALX_MUST_USE enum alx_code cache_handle_read_again(struct cache_handle_client *client,
                                                    const struct deadline *deadline,
                                                    const uint64_t *file_ids, size_t count,
@@ -112,7 +112,7 @@ ALX_MUST_USE enum alx_code cache_handle_reserve(struct cache_handle *handle,
                                                 struct alx_error *err);
 
 /* Send CACHE_HANDLE_KEEP. @file has the id and path of the file to replace, and the writer's client
- * id. @continued is as for cache_handle_commit(). UNIMPLEMENTED: the worker is too old. */
+ * id. @continued is as for cache_handle_commit(). */
 ALX_MUST_USE enum alx_code cache_handle_keep(struct cache_handle *handle,
                                              const struct deadline *deadline,
                                              const struct cache_handle_file *file,

@@ -18,7 +18,6 @@ struct cache_handle_conn {
     uint32_t late_op;     /* request whose reply is pending; 0: none */
     unsigned late_closes; /* pending replies to CACHE_HANDLE_CLOSE, after that one */
     struct buf unsent;    /* ids of handles to close once the worker accepts requests */
-    bool closes_many;     /* the worker has answered CACHE_HANDLE_OPEN_MANY */
     _Atomic bool dead;
     _Atomic unsigned references; /* the client's list, each handle, each user */
 };
@@ -30,7 +29,6 @@ struct cache_handle_client {
     uint64_t failed_ns;               /* time of the last dial if it failed, else 0 */
     _Atomic uint64_t unavailable_ns;  /* time of the first of these consecutive failures */
     bool refused;                     /* this user may not connect; already logged */
-    _Atomic bool is_old;              /* the worker does not know CACHE_HANDLE_READ_AGAIN */
     _Atomic uint64_t silent_until_ns; /* avoid the hung worker until then; 0: it responds */
     int epoll_fd, stop_fd;
     pthread_t monitor;

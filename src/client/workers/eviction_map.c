@@ -6,7 +6,7 @@
 #include "common/base/clock.h"
 #include "common/base/departures.h"
 
-#define RETRY_NS 10000000000ull /* an older worker does not know the request */
+#define RETRY_NS 10000000000ull /* after a failed request, which delays an open */
 
 struct eviction_map {
     pthread_rwlock_t lock;

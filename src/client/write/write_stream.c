@@ -361,11 +361,8 @@ static enum alx_code parse_place(const struct write_stream *stream, struct rpc_b
                              : alluxio__grpc__block__write_response__unpack(
                                    NULL, message.length_bytes, message.data);
 
-    if (reply == NULL || !reply->has_worker_id) {
-        if (reply != NULL) {
-            alluxio__grpc__block__write_response__free_unpacked(reply, NULL);
-        }
-        return alx_fail(err, ALX_UNIMPLEMENTED, "worker %s:%u does not take whole files",
+    if (reply == NULL) {
+        return alx_fail(err, ALX_INTERNAL, "worker %s:%u did not confirm the file",
                         stream->worker->host, (unsigned)stream->worker->port);
     }
     /* A worker that has just started does not know its id yet. */

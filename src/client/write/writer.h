@@ -47,7 +47,7 @@ uint64_t writer_continued_bytes(const struct writer *writer);
 /* Copy those bytes into the staging file. */
 ALX_MUST_USE enum alx_code writer_copy_base(struct writer *writer, struct alx_error *err);
 /* Have the local worker, if it has the file, replace file @existing_id at @path with it should this
- * process die. UNIMPLEMENTED: the worker is too old. */
+ * process die. */
 ALX_MUST_USE enum alx_code writer_make_recoverable(struct writer *writer, const char *path,
                                                    int64_t existing_id, struct alx_error *err);
 /* Return true if the worker with the staging file is down. After its restart it completes the file,

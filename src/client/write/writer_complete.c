@@ -432,16 +432,14 @@ static enum alx_code send_in_order(struct writer *writer, uint64_t length_bytes,
     return code;
 }
 
-/* Return true if the file goes to one worker as a whole. Otherwise it is sent block by block,
- * because the policy spreads it or no worker has space for all of it. */
-static bool fits_one_worker(const struct writer *writer, enum alx_code code)
+/* Return true if the file goes to one worker as a whole, unless that has no space for all of it.
+ * Other policies spread it block by block. */
+static bool prefers_one_worker(const struct writer *writer)
 {
     enum worker_policy policy = write_stream_policy(writer->fs);
 
-    return (policy == WORKER_POLICY_LOCAL_FIRST ||
-            policy == WORKER_POLICY_LOCAL_FIRST_AVOID_EVICTION) &&
-           code != ALX_RESOURCE_EXHAUSTED && code != ALX_UNIMPLEMENTED &&
-           code != ALX_INVALID_ARGUMENT /* an older worker */;
+    return policy == WORKER_POLICY_LOCAL_FIRST ||
+           policy == WORKER_POLICY_LOCAL_FIRST_AVOID_EVICTION;
 }
 
 /* Set the times, for which CompleteFile has no fields. The file may have been moved meanwhile. */
@@ -489,26 +487,25 @@ static enum alx_code complete_from_disk(struct writer *writer, const struct writ
     struct cache_handle_place place = {.worker_id = -1};
     struct stat written;
     enum alx_code code = ALX_OK;
+    bool whole;
 
     if (fstat(writer->handle.fd, &written) != 0) {
         return alx_from_errno(err, errno, "%s", writer->status->path);
     }
     writer->written_ms = times_to_ms(times_from_timespec(&written.st_mtim));
-    if (writer->caching && written.st_size > 0 && fits_one_worker(writer, ALX_OK)) {
+    whole = writer->caching && prefers_one_worker(writer);
+    if (whole && written.st_size > 0) {
         code = send_whole(writer, (uint64_t)written.st_size, &place, err);
-    } else if (written.st_size > 0) {
-        code = ALX_UNIMPLEMENTED;
+        /* If the cache is full, alx_file_complete() sends an ASYNC_THROUGH file to the UFS. */
+        whole = code != ALX_RESOURCE_EXHAUSTED || writer_ufs(writer) == WRITER_LATER;
     }
-    /* If the cache is full, alx_file_complete() sends an ASYNC_THROUGH file to the UFS. */
-    if (!writer_goes_to_ufs(writer->type) &&
-        (fits_one_worker(writer, code) ||
-         (code == ALX_RESOURCE_EXHAUSTED && writer_ufs(writer) == WRITER_LATER))) {
+    if (whole && !writer_goes_to_ufs(writer->type)) {
         return code == ALX_OK ? commit_file(writer, times, &written, &place, err) : code;
     }
     if (code != ALX_OK && error_is_interrupt(err)) {
         return code;
     }
-    writer->caching = writer->caching && !fits_one_worker(writer, code);
+    writer->caching = writer->caching && !whole;
     code = send_in_order(writer, (uint64_t)written.st_size, err);
     if (code == ALX_OK) {
         set_times(writer, times);

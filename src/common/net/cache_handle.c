@@ -58,13 +58,6 @@ bool cache_handle_map_has_range(const uint8_t *map, uint32_t page_bytes, uint64_
 
 static const char hex_digits[] = "0123456789abcdef";
 
-uint64_t *cache_handle_trace(struct cache_handle_request *request)
-{
-    return request->op == CACHE_HANDLE_OPEN || request->op == CACHE_HANDLE_CREATE
-               ? &request->cache_handle_id
-               : &request->block_size_bytes; /* otherwise used by OPEN and CREATE only */
-}
-
 void cache_handle_put_id(char out_digits[CACHE_HANDLE_ID_DIGITS], uint64_t id)
 {
     for (unsigned i = 0; i < CACHE_HANDLE_ID_DIGITS; i++) {
@@ -132,6 +125,17 @@ bool cache_handle_get_file(char **text, struct cache_handle_prefetch_file *out_f
 }
 
 /* --- Packets --- */
+
+uint32_t cache_handle_other_protocol(const void *packet, size_t bytes)
+{
+    uint32_t magic = 0;
+
+    if (bytes >= sizeof(magic)) {
+        memcpy(&magic, packet, sizeof(magic));
+    }
+    return magic != CACHE_HANDLE_MAGIC && (magic & ~0xffffu) == CACHE_HANDLE_TAG ? magic & 0xffffu
+                                                                                 : 0;
+}
 
 union control {
     struct cmsghdr align;

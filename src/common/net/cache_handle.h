@@ -14,8 +14,12 @@
 #include <stdint.h>
 
 #include "common/base/status.h"
+#include "common/base/version.h"
 
-#define CACHE_HANDLE_MAGIC 0x31584c41u /* "ALX1" */
+/* The first four bytes of every packet, in all versions of the protocol. The worker replies to a
+ * request of another version with only these bytes. */
+#define CACHE_HANDLE_TAG 0x414c0000u
+#define CACHE_HANDLE_MAGIC (CACHE_HANDLE_TAG | PROTOCOL_VERSION)
 #define CACHE_HANDLE_PACKET_MAX_BYTES 8192u
 #define CACHE_HANDLE_MANY_MAX 32u
 #define CACHE_HANDLE_FDS_MAX CACHE_HANDLE_MANY_MAX
@@ -52,33 +56,29 @@ enum cache_handle_op {
      * descriptor no longer refers to the file. FAILED_PRECONDITION: that is not possible and the
      * handle is unchanged; fill the hole. */
     CACHE_HANDLE_COMMIT = 4,
-    /* Close a handle. An uncommitted staging file is discarded. If the worker supports OPEN_MANY,
-     * the path may be replaced by the ids of more handles (cache_handle_put_id()). */
+    /* Close a handle. An uncommitted staging file is discarded. The path may be replaced by the
+     * ids of more handles (cache_handle_put_id()). */
     CACHE_HANDLE_CLOSE = 5,
     /* Reserve @length more bytes for a staging file before writing them. RESOURCE_EXHAUSTED: no
      * space. */
     CACHE_HANDLE_RESERVE = 6,
     /* Report that open files were read again without a request, so that the worker keeps them
-     * cached. The path is replaced by their ids (cache_handle_put_id()). FAILED_PRECONDITION: an
-     * older worker that does not support this request. */
+     * cached. The path is replaced by their ids (cache_handle_put_id()). */
     CACHE_HANDLE_READ_AGAIN = 7,
     /* Declare that a staging file holds a new version of @file_id, the file at the path. If the
      * client process dies, the data written so far replaces that file. @continued_id and @offset
      * are as in COMMIT. The reply is sent once this is recorded on disk. */
     CACHE_HANDLE_KEEP = 8,
-    /* Get the eviction counters: descriptor 0 is for departures_map(). FAILED_PRECONDITION as for
-     * READ_AGAIN. */
+    /* Get the eviction counters: descriptor 0 is for departures_map(). */
     CACHE_HANDLE_DEPARTURES = 9,
     /* Prefetch whole files from the UFS @mount_id without opening handles. The path is replaced by
      * up to CACHE_HANDLE_PREFETCH_MAX files (cache_handle_put_file()). The reply is sent once they
      * are cached. Files that are missing, changed or inaccessible to the worker are skipped.
-     * Nothing is evicted: RESOURCE_EXHAUSTED if there is no free space. FAILED_PRECONDITION as for
-     * READ_AGAIN. */
+     * Nothing is evicted: RESOURCE_EXHAUSTED if there is no free space. */
     CACHE_HANDLE_PREFETCH = 10,
     /* OPEN the fully cached ones of up to CACHE_HANDLE_MANY_MAX files, given as in PREFETCH. The
      * UFS is not accessed. The reply's text has two ids per file: its handle (0: none) and the
-     * flags. The descriptors belong to the handles, in order. FAILED_PRECONDITION as for
-     * READ_AGAIN. */
+     * flags. The descriptors belong to the handles, in order. */
     CACHE_HANDLE_OPEN_MANY = 11,
 };
 #define CACHE_HANDLE_OPS (CACHE_HANDLE_OPEN_MANY + 1) /* size of a table indexed by op */
@@ -88,7 +88,6 @@ enum cache_handle_op {
  * Close the handle as soon as it has no readers. */
 #define CACHE_HANDLE_TRANSIENT 64u
 #define CACHE_HANDLE_NO_CACHE 2u /* request OPEN: do not begin caching what is not cached */
-/* 16 is taken: older clients set it in OPEN. */
 /* Request OPEN: open a file that is being written through a CREATE handle, or just was. Reply:
  * descriptor 0 has the data so far, and grows. NOT_FOUND: it is not being written here. */
 #define CACHE_HANDLE_INCOMPLETE 32u
@@ -143,6 +142,7 @@ struct cache_handle_request {
         uint64_t continued_id; /* COMMIT, KEEP; 0: none */
         uint64_t needed_bytes; /* FETCH: reply once this much of the range is present; 0: all */
     };
+    uint64_t trace; /* the client's trace_request() */
     uint32_t flags;
     uint32_t path_bytes; /* follow this struct */
 };
@@ -157,8 +157,9 @@ struct cache_handle_reply {
     uint32_t message_bytes; /* text after this struct */
 };
 
-/* Return the field that carries the client's trace_request(): one that this op does not use. */
-uint64_t *cache_handle_trace(struct cache_handle_request *request);
+/* Return the sender's protocol version if it differs from ours. Otherwise, and if @packet is not
+ * from this protocol at all, return 0. */
+uint32_t cache_handle_other_protocol(const void *packet, size_t bytes);
 
 /* The presence map is a shared memory file: bit n (of byte n / 8, lowest first) set = page n of
  * the file is in the cache file, whole, verified. Bits are set by the worker with release order

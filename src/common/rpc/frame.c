@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/base/assert.h"
+#include "common/base/version.h"
 
 /* A larger buffer is freed as soon as its message has been handled. */
 #define BODY_KEPT_BYTES 4096u
@@ -320,6 +321,7 @@ static bool is_forwarded_errno(int error)
     case ALX_ERRNO_UFS:
     case ALX_ERRNO_UFS_UNAVAILABLE:
     case ALX_ERRNO_UFS_REFUSED:
+    case PROTOCOL_MISMATCH_ERRNO:
         return true;
     default:
         return false;

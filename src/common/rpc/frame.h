@@ -69,6 +69,10 @@ enum alx_code rpc_code_parse(const char *text, size_t bytes);
 /* "0".."16": static text. */
 const char *rpc_code_text(enum alx_code code);
 
+/* HTTP/2 setting in which our clients send PROTOCOL_VERSION when they connect. The id is from the
+ * experimental range. Other servers ignore it (RFC 9113, section 6.5.2). */
+#define RPC_PROTOCOL_SETTING 0xfa1d
+
 /* Header in which our clients send the request id: trace_put_request(). */
 #define RPC_REQUEST_HEADER "alluxd-request"
 

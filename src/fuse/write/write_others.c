@@ -534,7 +534,7 @@ static enum alx_code secure_staging_file(struct writer_handle *handle, struct al
     int64_t id = writer_existing_id(handle);
     enum alx_code code = alx_file_make_recoverable(handle->file, handle->path, id, err);
 
-    if (code == ALX_UNIMPLEMENTED || (code != ALX_OK && alx_file_is_lost(handle->file))) {
+    if (code != ALX_OK && alx_file_is_lost(handle->file)) {
         return writer_settle(handle, err);
     }
     return code == ALX_OK && id != 0 ? claim_file(handle, id, err) : code;

@@ -190,7 +190,7 @@ static enum alx_code check_complete(struct fs_call *call, struct complete *compl
 
 /* Resolve the path to complete. After a write-through, the worker returns the file id to the
  * writer. Alluxd clients and Alluxio clients since 2.9.3 pass it on, so a rename in between is
- * harmless. Older clients send only the path. */
+ * harmless. Alluxio 2.9.0 to 2.9.2 send only the path. */
 static bool resolve_written_path(struct fs_call *call)
 {
     const Alluxio__Grpc__File__CompleteFilePRequest *request = call->request;

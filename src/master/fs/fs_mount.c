@@ -234,8 +234,8 @@ static bool overlaps(const Alluxd__Journal__MountInfo *one, const Alluxd__Journa
     return result;
 }
 
-/* Check that no mount's UFS path lies inside another's. An update of @old fails only for a new
- * overlap, because older versions allowed more. Under the lock. */
+/* Check that no mount's UFS path lies inside another's. @old is the mount that is being updated,
+ * or NULL. Under the lock. */
 static enum alx_code check_overlap(struct fs_call *call, const struct mount_view *old)
 {
     struct mounting *mounting = call->state;
@@ -246,8 +246,7 @@ static enum alx_code check_overlap(struct fs_call *call, const struct mount_view
     wanted.options = mounting->options;
     wanted.n_options = mounting->option_count;
     for (size_t i = 0; namespace_mount_at(call->master->ns, i, &other); i++) {
-        if (overlaps(&wanted, other.info) &&
-            (old == NULL || (other.id != old->id && !overlaps(old->info, other.info)))) {
+        if ((old == NULL || other.id != old->id) && overlaps(&wanted, other.info)) {
             return alx_fail(&call->err, ALX_INVALID_ARGUMENT,
                             "the under file system path %.150s of %.100s is above, below or equal",
                             other.ufs_uri, other.path);

@@ -786,8 +786,6 @@ void cache_handle_leave(struct cache_handle_connection *connection, struct cache
 
 /* --- Of an earlier worker --- */
 
-#define NOTE_NUMBERS 5
-
 void cache_handle_write_note(const struct cache_handle *handle, char out_note[STAGING_NOTE_BYTES])
 {
     const struct cache_handle_recovery *left = handle->left;
@@ -807,11 +805,9 @@ static unsigned read_note(const char *note, uint64_t *out_client_id,
 
     *out_client_id = 0; /* nobody, and it goes */
     *out_kept = (struct cache_handle_kept){0};
-    return sscanf(note, "%x.%" SCNx64 ".%" SCNx64 ".%" SCNx64 ".%" SCNx64, &flags, out_client_id,
-                  &out_kept->replaced_id, &out_kept->continued_id,
-                  &out_kept->continued_bytes) == NOTE_NUMBERS
-               ? flags
-               : flags | CACHE_HANDLE_RECOVERABLE; /* an older worker noted only such files */
+    (void)sscanf(note, "%x.%" SCNx64 ".%" SCNx64 ".%" SCNx64 ".%" SCNx64, &flags, out_client_id,
+                 &out_kept->replaced_id, &out_kept->continued_id, &out_kept->continued_bytes);
+    return flags;
 }
 
 struct staging_file *cache_handle_reclaim(struct cache_handle_server *server, uint64_t file_id,

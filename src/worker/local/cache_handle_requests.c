@@ -685,74 +685,60 @@ static void handle_departures(struct cache_handle_connection *connection)
     cache_handle_send_reply(connection, &reply, NULL, &fd);
 }
 
+/* Close @handle, which is NULL if it is unknown, and the handles whose ids follow the request. */
 static void handle_close(struct cache_handle_connection *connection, struct cache_handle *handle)
 {
     struct cache_handle_reply reply = {.cache_handle_id = connection->request.cache_handle_id};
     uint64_t id;
 
-    cache_handle_release(connection, handle);
+    if (handle != NULL) {
+        cache_handle_release(connection, handle);
+    }
     for (const char *at = connection->path; cache_handle_get_id(at, &id);
          at += CACHE_HANDLE_ID_DIGITS) {
-        handle = cache_handle_find(connection, id);
-        if (handle != NULL) {
-            cache_handle_release(connection, handle);
+        struct cache_handle *other = cache_handle_find(connection, id);
+
+        if (other != NULL) {
+            cache_handle_release(connection, other);
         }
     }
-    cache_handle_send_reply(connection, &reply, NULL, NULL);
+    if (handle == NULL) {
+        cache_handle_reply_fail(connection, ALX_FAILED_PRECONDITION, "unknown cache handle");
+    } else {
+        cache_handle_send_reply(connection, &reply, NULL, NULL);
+    }
 }
 
 void cache_handle_dispatch(struct cache_handle_connection *connection)
 {
-    const struct cache_handle_request *request = &connection->request;
-    struct cache_handle *handle;
+    static const struct {
+        void (*serve)(struct cache_handle_connection *connection);
+        void (*serve_handle)(struct cache_handle_connection *connection,
+                             struct cache_handle *handle);
+    } ops[CACHE_HANDLE_OPS] = {
+        [CACHE_HANDLE_OPEN] = {.serve = handle_open},
+        [CACHE_HANDLE_CREATE] = {.serve = cache_handle_serve_create},
+        [CACHE_HANDLE_READ_AGAIN] = {.serve = handle_read_again},
+        [CACHE_HANDLE_PREFETCH] = {.serve = cache_handle_serve_prefetch},
+        [CACHE_HANDLE_OPEN_MANY] = {.serve = cache_handle_serve_open_many},
+        [CACHE_HANDLE_DEPARTURES] = {.serve = handle_departures},
+        [CACHE_HANDLE_FETCH] = {.serve_handle = handle_fetch},
+        [CACHE_HANDLE_RESERVE] = {.serve_handle = cache_handle_serve_reserve},
+        [CACHE_HANDLE_COMMIT] = {.serve_handle = cache_handle_serve_commit},
+        [CACHE_HANDLE_KEEP] = {.serve_handle = cache_handle_serve_keep},
+        [CACHE_HANDLE_CLOSE] = {.serve_handle = handle_close},
+    };
+    uint32_t op = connection->request.op;
+    struct cache_handle *handle =
+        cache_handle_find(connection, connection->request.cache_handle_id);
 
-    if (request->op == CACHE_HANDLE_OPEN) {
-        handle_open(connection);
-        return;
-    }
-    if (request->op == CACHE_HANDLE_CREATE) {
-        cache_handle_serve_create(connection);
-        return;
-    }
-    if (request->op == CACHE_HANDLE_READ_AGAIN) {
-        handle_read_again(connection);
-        return;
-    }
-    if (request->op == CACHE_HANDLE_PREFETCH) {
-        cache_handle_serve_prefetch(connection);
-        return;
-    }
-    if (request->op == CACHE_HANDLE_OPEN_MANY) {
-        cache_handle_serve_open_many(connection);
-        return;
-    }
-    if (request->op == CACHE_HANDLE_DEPARTURES) {
-        handle_departures(connection);
-        return;
-    }
-    handle = cache_handle_find(connection, request->cache_handle_id);
-    if (handle == NULL) {
-        cache_handle_reply_fail(connection, ALX_FAILED_PRECONDITION, "unknown cache handle");
-        return;
-    }
-    switch (request->op) {
-    case CACHE_HANDLE_FETCH:
-        handle_fetch(connection, handle);
-        break;
-    case CACHE_HANDLE_RESERVE:
-        cache_handle_serve_reserve(connection, handle);
-        break;
-    case CACHE_HANDLE_COMMIT:
-        cache_handle_serve_commit(connection, handle);
-        break;
-    case CACHE_HANDLE_KEEP:
-        cache_handle_serve_keep(connection, handle);
-        break;
-    case CACHE_HANDLE_CLOSE:
-        handle_close(connection, handle);
-        break;
-    default:
+    if (op < CACHE_HANDLE_OPEN || op >= CACHE_HANDLE_OPS) {
         cache_handle_reply_fail(connection, ALX_UNIMPLEMENTED, "an unknown request");
-        break;
+    } else if (ops[op].serve != NULL) {
+        ops[op].serve(connection);
+    } else if (handle != NULL || op == CACHE_HANDLE_CLOSE) {
+        ops[op].serve_handle(connection, handle);
+    } else {
+        cache_handle_reply_fail(connection, ALX_FAILED_PRECONDITION, "unknown cache handle");
     }
 }

@@ -194,11 +194,26 @@ static bool is_valid_request(const struct cache_handle_connection *connection,
            memchr(packet + sizeof(*request), '\0', request->path_bytes) == NULL;
 }
 
+/* Reply with our version, from which the client builds its error. */
+static void refuse_protocol(const struct cache_handle_connection *connection, uint32_t version)
+{
+    static struct log_rate rate;
+    const uint32_t magic = CACHE_HANDLE_MAGIC;
+    struct alx_error ignored; /* the client is gone, or reads no replies */
+
+    if (log_some(&rate)) {
+        LOG_WARN("event=protocol_mismatch peer=%s peer_protocol=%u protocol=%u action=refuse",
+                 log_text(connection->server->socket_path), version, PROTOCOL_VERSION);
+    }
+    (void)!cache_handle_send(connection->fd, &magic, sizeof(magic), NULL, 0, &ignored);
+}
+
 static void receive_request(struct cache_handle_connection *connection)
 {
     uint8_t packet[CACHE_HANDLE_PACKET_MAX_BYTES];
     int fds[CACHE_HANDLE_FDS_MAX];
     size_t bytes, fd_count = 0;
+    uint32_t other;
     struct alx_error err = {0};
 
     if (cache_handle_recv(connection->fd, packet, sizeof(packet), &bytes, fds, &fd_count, &err) !=
@@ -208,6 +223,11 @@ static void receive_request(struct cache_handle_connection *connection)
     }
     for (size_t i = 0; i < fd_count; i++) {
         (void)close(fds[i]); /* requests carry no descriptors */
+    }
+    other = cache_handle_other_protocol(packet, bytes);
+    if (other != 0) {
+        refuse_protocol(connection, other);
+        return;
     }
     if (bytes >= sizeof(connection->request)) {
         memcpy(&connection->request, packet, sizeof(connection->request));
@@ -225,7 +245,7 @@ static void receive_request(struct cache_handle_connection *connection)
     connection->path[connection->request.path_bytes] = '\0';
     connection->began_ns = clock_mono_ns(clock_real());
     trace_take_waits(NULL);
-    (void)trace_set_request(*cache_handle_trace(&connection->request));
+    (void)trace_set_request(connection->request.trace);
     cache_handle_dispatch(connection);
     (void)trace_set_request(0);
 }

@@ -21,6 +21,7 @@
 #include "common/base/limits.h"
 #include "common/base/log.h"
 #include "common/base/messages.h"
+#include "common/base/version.h"
 #include "common/conf/masters.h"
 #include "common/metrics/metrics.h"
 #include "common/rpc/client/call.h"
@@ -48,6 +49,7 @@ struct session {
     uint64_t discovered_ms; /* time of the last master discovery */
     uint64_t configuration; /* last configuration version received; 0: none */
     uint64_t last_version;  /* store_last_version() at the last full block report */
+    bool mismatched;        /* the master has refused our protocol version */
     bool joined;            /* its cluster identity was checked since then */
     bool hurried;           /* skip the next pause; under the lock */
     bool freed_blocks;      /* blocks were freed on its command, so report again soon */
@@ -60,7 +62,8 @@ struct heartbeat {
     _Atomic uint64_t reached_ms; /* last reply from any master */
     _Atomic uint64_t led_ms;     /* last reply from a leader */
     _Atomic bool registered_once;
-    atomic_uint count; /* only grows, under the lock */
+    atomic_uint mismatches; /* sessions that are mismatched */
+    atomic_uint count;      /* only grows, under the lock */
     struct session sessions[CONF_MASTERS_MAX];
 };
 
@@ -478,7 +481,7 @@ static enum alx_code apply_datasets(struct session *session, struct arena *arena
             .policy_path = text_or_empty(wire->policy_path),
         };
         if (!policy_kind_find(text_or_empty(wire->policy), &places[i].policy)) {
-            places[i].policy_path = ""; /* none, or unknown to this release */
+            places[i].policy_path = ""; /* none */
         }
     }
     return store_set_datasets(session->options.store, places, reply->n_datasets, err);
@@ -575,6 +578,29 @@ static bool check_timeout(struct session *session, struct alx_error *err)
     return true;
 }
 
+/* Return true if @err shows that a starting worker can never register. A worker that was registered
+ * keeps retrying: it may hold the only copy of a file, or a master's group lookup may have failed.
+ */
+static bool is_refused(struct session *session, struct alx_error *err)
+{
+    struct heartbeat *all = session->all;
+
+    if (atomic_load(&all->registered_once)) {
+        return false;
+    }
+    if (err->code == ALX_PERMISSION_DENIED) {
+        (void)alx_wrap(err, "run this worker as the masters' user, or as a member of their %s",
+                       CONF_ALLUXIO_SECURITY_AUTHORIZATION_PERMISSION_SUPERGROUP);
+        return true;
+    }
+    if (!protocol_is_mismatch(err) || session->mismatched) {
+        return false;
+    }
+    session->mismatched = true;
+    /* Without a majority of the masters, no leader speaks our protocol. */
+    return 2 * ++all->mismatches > master_count(master_client_link(session->options.client));
+}
+
 /* Register with retries. Return false if the worker is stopping or gave up. */
 static bool run_registration(struct session *session)
 {
@@ -583,10 +609,7 @@ static bool run_registration(struct session *session)
     static _Atomic long long last_ms;
 
     while (register_worker(session, &err) != ALX_OK) {
-        /* Keep retrying after an earlier success: the master's group lookup may have failed. */
-        if (err.code == ALX_PERMISSION_DENIED && !atomic_load(&session->all->registered_once)) {
-            (void)alx_wrap(&err, "run this worker as the masters' user, or as a member of their %s",
-                           CONF_ALLUXIO_SECURITY_AUTHORIZATION_PERMISSION_SUPERGROUP);
+        if (is_refused(session, &err)) {
             session->options.gave_up(session->options.context, &err);
             return false;
         }

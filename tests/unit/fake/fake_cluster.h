@@ -28,20 +28,19 @@ struct fake_trouble {
     _Atomic bool worker_full;            /* no free space: RESOURCE_EXHAUSTED */
     _Atomic unsigned blocks_refused;     /* block writes fail for lack of space */
     _Atomic uint64_t refused_at_bytes;   /* one block runs out of space at this size; 0: off */
-    _Atomic bool worker_old; /* The worker lacks CACHE_HANDLE_READ_AGAIN and CACHE_HANDLE_KEEP. */
-    _Atomic bool worker_awaited;      /* a worker may still report a block to the master */
-    _Atomic bool worker_broken;       /* one of the worker's disks has failed */
-    _Atomic uint64_t bytes_written;   /* not a fault: bytes sent to the worker */
-    _Atomic unsigned ufs_writes_fail; /* UFS write streams fail with INTERNAL */
-    _Atomic bool handles_stall;       /* CACHE_HANDLE_FETCH blocks while this is set */
-    _Atomic bool handles_silent;      /* all cache handle requests block while this is set */
-    _Atomic unsigned open_aborts;     /* CACHE_HANDLE_OPEN fails with ABORTED */
-    _Atomic unsigned open_expires;    /* ... with DEADLINE_EXCEEDED */
-    _Atomic bool worker_started;      /* the worker just started and has no id yet */
-    _Atomic unsigned commit_probes;   /* CACHE_HANDLE_COMMIT waits for this many liveness probes. */
-    _Atomic unsigned commits_fail;    /* CACHE_HANDLE_COMMIT fails with INTERNAL */
-    _Atomic bool no_delegations;      /* the master grants no delegations */
-    _Atomic unsigned delegation_ms;   /* duration of a delegation; 0: 200 */
+    _Atomic bool worker_awaited;         /* a worker may still report a block to the master */
+    _Atomic bool worker_broken;          /* one of the worker's disks has failed */
+    _Atomic uint64_t bytes_written;      /* not a fault: bytes sent to the worker */
+    _Atomic unsigned ufs_writes_fail;    /* UFS write streams fail with INTERNAL */
+    _Atomic bool handles_stall;          /* CACHE_HANDLE_FETCH blocks while this is set */
+    _Atomic bool handles_silent;         /* all cache handle requests block while this is set */
+    _Atomic unsigned open_aborts;        /* CACHE_HANDLE_OPEN fails with ABORTED */
+    _Atomic unsigned open_expires;       /* ... with DEADLINE_EXCEEDED */
+    _Atomic bool worker_started;         /* the worker just started and has no id yet */
+    _Atomic unsigned commit_probes; /* CACHE_HANDLE_COMMIT waits for this many liveness probes. */
+    _Atomic unsigned commits_fail;  /* CACHE_HANDLE_COMMIT fails with INTERNAL */
+    _Atomic bool no_delegations;    /* the master grants no delegations */
+    _Atomic unsigned delegation_ms; /* duration of a delegation; 0: 200 */
     /* Called once, before the master's next metadata sync of a file. */
     void (*_Atomic before_metadata_sync)(void);
 };
@@ -110,8 +109,7 @@ struct fake_counts {
     unsigned makes;               /* MakeFile calls; complete files also count in @commits */
     unsigned operations_repeated; /* calls with an operation id that was seen before */
     unsigned reads_uncached;      /* the @reads that bypass the cache */
-    unsigned cache_handle_opens, cache_handle_fetches, reads, handles_open, read_again,
-        unknown_requests;
+    unsigned cache_handle_opens, cache_handle_fetches, reads, handles_open, read_again;
     unsigned cache_handle_misses;               /* the @cache_handle_opens of uncached files */
     unsigned prefetch_requests, prefetch_files; /* CACHE_HANDLE_PREFETCH */
     unsigned many_requests;                     /* CACHE_HANDLE_OPEN_MANY */

@@ -579,14 +579,9 @@ static void serve_request(struct cache_handle_session *session,
         cache_reply->fd_count = 1;
         break;
     case CACHE_HANDLE_READ_AGAIN:
-        if (atomic_load(&cluster->trouble.worker_old)) {
-            cluster->counts.unknown_requests++;
-            set_error(cache_reply, ALX_FAILED_PRECONDITION, "this lease is not held here");
-        } else {
-            cluster->counts.read_again += request->path_bytes / CACHE_HANDLE_ID_DIGITS;
-            cache_reply->head.flags =
-                atomic_load(&cluster->trouble.worker_broken) ? CACHE_HANDLE_BROKEN : 0;
-        }
+        cluster->counts.read_again += request->path_bytes / CACHE_HANDLE_ID_DIGITS;
+        cache_reply->head.flags =
+            atomic_load(&cluster->trouble.worker_broken) ? CACHE_HANDLE_BROKEN : 0;
         break;
     case CACHE_HANDLE_PREFETCH:
         serve_prefetch(cluster, request, cache_reply);
@@ -595,9 +590,6 @@ static void serve_request(struct cache_handle_session *session,
         serve_open_many(session, request, cache_reply);
         break;
     case CACHE_HANDLE_KEEP: /* a no-op: clients do not crash here */
-        if (atomic_load(&cluster->trouble.worker_old)) {
-            set_error(cache_reply, ALX_UNIMPLEMENTED, "an unknown request");
-        }
         break;
     }
     (void)pthread_mutex_unlock(&cluster->lock);

@@ -275,39 +275,6 @@ static void a_duplicated_descriptor_stays_writable_after_close(void **state)
     }
 }
 
-/* fsync(2) completes the file if the worker could not do so after a crash of the mount. */
-static void fsync_completes_the_file_with_an_old_worker(void **state)
-{
-    static const char *const must_cache[] = {"alluxio.user.file.writetype.default=MUST_CACHE",
-                                             NULL};
-    const char *options[] = {NULL, "no_passthrough"};
-    struct mounted mounted;
-
-    (void)state;
-    if (!can_mount()) {
-        skip();
-    }
-    for (unsigned i = 0; i < 2; i++) {
-        int fd, copy;
-
-        mount_it(&mounted, &(struct fake_options){.extra = must_cache}, options[i]);
-        atomic_store(&mounted.trouble->worker_old, true);
-        fd = open(at_mount(&mounted, "f"), O_CREAT | O_WRONLY, 0600);
-        assert_int_equal(write(fd, "first ", 6), 6);
-        copy = dup(fd);
-        assert_int_equal(close(fd), 0); /* commits the data so far */
-        for (unsigned round = 1; round < 3; round++) {
-            assert_int_equal(write(copy, "second", 6), 6);
-            assert_int_equal(fsync(copy), 0);
-            check_content(&mounted, "/f", "first secondsecond", 6 + round * 6);
-            assert_int_equal(fake_cluster_counts(mounted.cluster).synced, round);
-        }
-        assert_int_equal(close(copy), 0);
-        check_content(&mounted, "/f", "first secondsecond", 18);
-        unmount_it(&mounted);
-    }
-}
-
 /* close(2) of another descriptor reports the failure, and the next close completes the file. */
 static void an_open_writer_survives_a_failed_completion(void **state)
 {
@@ -791,7 +758,6 @@ int main(void)
         cmocka_unit_test(files_are_written_in_every_way),
         cmocka_unit_test(redirections_of_a_shell_keep_all_output),
         cmocka_unit_test(a_duplicated_descriptor_stays_writable_after_close),
-        cmocka_unit_test(fsync_completes_the_file_with_an_old_worker),
         cmocka_unit_test(an_open_writer_survives_a_failed_completion),
         cmocka_unit_test(namespace_operations_follow_posix),
         cmocka_unit_test(times_set_while_writing_stay),

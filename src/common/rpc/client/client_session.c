@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/trace.h"
+#include "common/base/version.h"
 #include "common/rpc/client/client_internal.h"
 
 #define FRAME_MAX_BYTES (1u << 20)  /* announced, and the most that we send in one */
@@ -463,6 +464,7 @@ static int send_settings(struct conn *conn)
         {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, group->window_bytes},
         {NGHTTP2_SETTINGS_MAX_FRAME_SIZE, FRAME_MAX_BYTES},
         {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, HEADER_LIST_BYTES},
+        {RPC_PROTOCOL_SETTING, PROTOCOL_VERSION},
     };
     uint64_t window = (uint64_t)group->window_bytes * CONNECTION_WINDOW_FACTOR;
     int rc = nghttp2_submit_settings(conn->session, NGHTTP2_FLAG_NONE, settings,

@@ -18,6 +18,7 @@
 #include "common/base/clock.h"
 #include "common/base/cond.h"
 #include "common/base/list.h"
+#include "common/base/version.h"
 #include "common/rpc/client/known_masters.h"
 
 #define PROBE_PATH "/alluxio.grpc.version.ServiceVersionClientService/getServiceVersion"
@@ -175,6 +176,8 @@ struct search {
     struct conf_master leader; /* the leader named in the reply */
     bool leader_reported;      /* a master reported its leader, or that it has none */
     struct alx_error last;
+    size_t mismatches; /* masters that speak another protocol */
+    struct alx_error mismatch;
 };
 
 struct probe {
@@ -212,6 +215,10 @@ static void probe_done(struct rpc_request *request)
         search->all |= UINT64_C(1) << probe->index;
     } else if (request->error.code != ALX_OK && request->error.code != ALX_CANCELLED) {
         search->last = request->error;
+    }
+    if (protocol_is_mismatch(&request->error)) {
+        search->mismatches++;
+        search->mismatch = request->error;
     }
     search->answered = true;
     ALX_ASSERT(search->running > 0);
@@ -406,6 +413,10 @@ static enum alx_code search_leader(struct master_link *link, const struct deadli
         link->last_leader = choose_leader(link, &all.search);
         atomic_store(&link->leader, link->last_leader);
         return ALX_OK;
+    }
+    if (2 * all.search.mismatches > link->count) { /* the others cannot elect a leader */
+        *err = all.search.mismatch;
+        return err->code;
     }
     (void)alx_fail(err, ALX_UNAVAILABLE, "none of %zu masters (the first is %s) is the primary: %s",
                    link->count, link->ends[0].name, all.search.last.message);

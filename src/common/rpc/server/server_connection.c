@@ -76,6 +76,11 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
 
     if (frame->hd.type == NGHTTP2_SETTINGS) {
         connection->greeted = true;
+        for (size_t i = 0; i < frame->settings.niv; i++) {
+            if (frame->settings.iv[i].settings_id == RPC_PROTOCOL_SETTING) {
+                connection->protocol = frame->settings.iv[i].value;
+            }
+        }
         return 0;
     }
     if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA) {

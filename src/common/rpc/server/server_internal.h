@@ -157,7 +157,8 @@ struct server_connection {
     bool ping_open; /* a ping is outstanding */
     bool wire_full; /* DATA was held back because the wire was full */
     uint8_t poll_events;
-    uint64_t number; /* rpc_call_connection() */
+    uint32_t protocol; /* its RPC_PROTOCOL_SETTING; 0: not sent, as by Alluxio's clients */
+    uint64_t number;   /* rpc_call_connection() */
     uint64_t opened_ms;
     uint64_t heard_ms; /* when data was last received */
     uint64_t ping_ms;

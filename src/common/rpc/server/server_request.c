@@ -1,6 +1,7 @@
 /* A request's path to its handler: headers are collected and validated in one place, then messages
  * are assembled and delivered. A bad request ends with a status; the connection and its other calls
  * continue. */
+#include "common/base/version.h"
 #include "common/rpc/server/server_internal.h"
 
 #include <stdlib.h>
@@ -111,8 +112,23 @@ static enum alx_code authenticate(struct rpc_call *call, struct alx_error *err)
     return ALX_OK;
 }
 
+static enum alx_code refuse_protocol(const struct rpc_call *call, struct alx_error *err)
+{
+    static struct log_rate rate;
+
+    if (log_some(&rate)) {
+        LOG_WARN("event=protocol_mismatch peer=%s peer_protocol=%u protocol=%u action=refuse",
+                 rpc_call_peer(call), call->connection->protocol, PROTOCOL_VERSION);
+    }
+    return protocol_fail_mismatch(err, call->loop->server->options.name, PROTOCOL_VERSION,
+                                  call->connection->protocol);
+}
+
 static enum alx_code check_request(struct rpc_call *call, struct alx_error *err)
 {
+    if (call->connection->protocol != 0 && call->connection->protocol != PROTOCOL_VERSION) {
+        return refuse_protocol(call, err);
+    }
     if (call->headers_large) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED,
                         "request headers are larger than the limit of %u bytes",

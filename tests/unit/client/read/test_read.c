@@ -149,24 +149,6 @@ static void rereads_are_reported_to_the_worker(void **state)
     fixture_stop(&fixture);
 }
 
-static void rereads_are_reported_to_an_old_worker_only_once(void **state)
-{
-    struct fixture fixture = fixture_start(&local);
-    const uint64_t id = 1;
-    struct alx_file *file;
-
-    (void)state;
-    fake_cluster_add_file(fixture.cluster, "/f", 3 * MIB, 3);
-    atomic_store(&fake_cluster_trouble(fixture.cluster)->worker_old, true);
-    file = open_file(&fixture, "/f");
-    alx_fs_read_again(fixture.fs, &id, 1);
-    alx_fs_read_again(fixture.fs, &id, 1);
-    assert_int_equal(fake_cluster_counts(fixture.cluster).unknown_requests, 1);
-    assert_true(alx_file_fresh(file)); /* the connection stays open */
-    close_reader(file);
-    fixture_stop(&fixture);
-}
-
 static void a_partial_file_survives_its_worker(void **state)
 {
     struct fixture fixture = fixture_start(&local);
@@ -787,7 +769,6 @@ int main(void)
         cmocka_unit_test(reading_gives_the_bytes_of_the_file),
         cmocka_unit_test(a_complete_file_is_read_without_the_worker),
         cmocka_unit_test(rereads_are_reported_to_the_worker),
-        cmocka_unit_test(rereads_are_reported_to_an_old_worker_only_once),
         cmocka_unit_test(a_partial_file_survives_its_worker),
         cmocka_unit_test(a_full_cache_falls_back_to_streaming),
         cmocka_unit_test(a_held_file_survives_change_and_eviction),

@@ -26,9 +26,6 @@ static void make_recoverable_fails_without_acknowledgement(void **state)
     assert_ok(
         conf_set(conf, "alluxio.user.rpc.retry.max.duration", "2min", CONF_SOURCE_RUNTIME, &err),
         err);
-    atomic_store(&fixture.trouble->worker_old, true);
-    assert_int_equal(alx_file_make_recoverable(file, "/old", 7, &err), ALX_UNIMPLEMENTED);
-    atomic_store(&fixture.trouble->worker_old, false);
     assert_ok(alx_file_make_recoverable(file, "/old", 7, &err), err);
     alx_file_cancel(file);
     fixture_stop(&fixture);

@@ -283,33 +283,6 @@ static void closed_peer_is_unavailable_with_econnreset(void **state)
     assert_int_equal(err.posix, ECONNRESET);
 }
 
-/* Setting the trace id preserves every field that cache_handle.h defines for the operation. */
-static void trace_id_overwrites_no_used_field(void **state)
-{
-    (void)state;
-    for (uint32_t op = CACHE_HANDLE_OPEN; op <= CACHE_HANDLE_KEEP; op++) {
-        struct cache_handle_request request = {.op = op,
-                                               .cache_handle_id = 1,
-                                               .file_id = 2,
-                                               .block_size_bytes = 3,
-                                               .offset_bytes = 4,
-                                               .length_bytes = 5,
-                                               .client_id = 6,
-                                               .continued_id = 7};
-        bool begins = op == CACHE_HANDLE_OPEN || op == CACHE_HANDLE_CREATE;
-
-        *cache_handle_trace(&request) = 99;
-        assert_int_equal(*cache_handle_trace(&request), 99);
-        assert_int_equal(request.cache_handle_id, begins ? 99 : 1);
-        assert_int_equal(request.file_id, 2);
-        assert_int_equal(request.block_size_bytes, begins ? 3 : 99);
-        assert_int_equal(request.offset_bytes, 4);
-        assert_int_equal(request.length_bytes, 5);
-        assert_int_equal(request.client_id, 6);
-        assert_int_equal(request.continued_id, 7);
-    }
-}
-
 static void packets_arrive_after_the_peer_closes_with_unread_replies(void **state)
 {
     struct pair *pair = *state;
@@ -365,7 +338,6 @@ int main(void)
         cmocka_unit_test(ids_are_encoded_as_text),
         cmocka_unit_test(range_is_present_if_all_its_pages_are),
         cmocka_unit_test(range_ends_at_page_bounds_exactly),
-        cmocka_unit_test(trace_id_overwrites_no_used_field),
         cmocka_unit_test_setup_teardown(packets_carry_bytes_and_descriptors, setup, teardown),
         cmocka_unit_test_setup_teardown(the_largest_packet_goes_through, setup, teardown),
         cmocka_unit_test_setup_teardown(

@@ -178,7 +178,7 @@ static void check_transient_files_stay_until_space_is_needed(struct fixture *fix
     store_put(file);
     assert_true(read_file(store, first)); /* so do successive partial reads */
     assert_int_equal(fixture->notes.added, added);
-    /* A mount of an older release keeps the file open. */
+    /* A client keeps the file open. */
     handle_file = cache_transient(store, handle_number);
     store_open_handle(handle_file);
     assert_ok(cache_file_fd(handle_file, &fd, TEST_ERR));
