@@ -522,13 +522,11 @@ def test_tail_follows_a_long_log_with_write_type_through(node):
     """No cache file grows in this mode, so the log must not be read with passthrough."""
     with mounted(node, properties=["alluxio.user.file.writetype.default=THROUGH"]) as mount:
         log = mount.point / "log"
-        # Either makes the file look like a log.
-        for begin, appended in ((b"-" * LONG, b"-"), (b"-" * LONG + b"\n", b"")):
-            log.write_bytes(begin)
-            append(log, appended)
-            assert len(log.read_bytes()) == LONG + 1
-            tail = follow(log, LONG + 1)
-            for line in (b"one\n", b"two\n"):
-                append(log, line)
-                assert tail.stdout.readline() == line
-            stop_tails([tail])
+        log.write_bytes(b"-" * LONG)
+        append(log, b"-")  # this makes it a log
+        assert len(log.read_bytes()) == LONG + 1
+        tail = follow(log, LONG + 1)
+        for line in (b"one\n", b"two\n"):
+            append(log, line)
+            assert tail.stdout.readline() == line
+        stop_tails([tail])

@@ -7,7 +7,6 @@
  * Opening another version (the file was or is being replaced) needs a separate inode. */
 #include "fuse/read/open_file.h"
 
-#include <ctype.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -15,9 +14,7 @@
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/cond.h"
-#include "common/base/io.h"
 #include "common/base/map.h"
-#include "common/base/times.h"
 #include "fuse/kernel/session.h"
 
 #define KEEPER_MS 100
@@ -30,8 +27,6 @@
 #define REOPENS_MAX 65536u /* most reopens reported to the worker per check */
 /* A file that stays open longer gets a cache handle, even if the page cache has all of it. */
 #define HOLD_AFTER_NS 1000000000ull
-#define LOG_END_BYTES 256u
-#define ESCAPE 0x1b /* starts a color sequence */
 #define AWAITED_MAX 64u
 #define AWAITED_NS 1000000000ull
 
@@ -229,33 +224,11 @@ static enum open_mode count_open(struct open_files *files, struct open_file *fil
     return open_mode_begin(node, file, plain ? 0 : file->backing_id, direct_io);
 }
 
-/* Return true for a recently written text file, which tail -f may be following. */
-static bool may_be_log(struct alx_file *file)
-{
-    const struct alx_status *status = alx_file_status(file);
-    unsigned char end[LOG_END_BYTES];
-
-    if (status->modification_time_ns <
-            times_from_ms(clock_wall_ms(clock_real()), 0) - NODE_LOG_NS ||
-        io_read(alx_file_fd(file), end, sizeof(end), status->length_bytes - sizeof(end)) !=
-            sizeof(end) ||
-        end[sizeof(end) - 1] != '\n') {
-        return false;
-    }
-    for (size_t i = 0; i < sizeof(end); i++) {
-        if (end[i] < ' ' && !isspace(end[i]) && end[i] != ESCAPE) {
-            return false;
-        }
-    }
-    return true;
-}
-
 /* Return a backing id, or 0 if reads go through this process (and the page cache, for small files).
- * Reads the cache file, so never call it under node_lock(). */
+ * Makes a system call, so never call it under node_lock(). */
 static int32_t backing_of(const struct open_files *files, struct alx_file *file)
 {
-    return file == NULL || alx_file_fd(file) < 0 || alx_file_length(file) <= OPEN_SMALL_BYTES_MAX ||
-                   may_be_log(file)
+    return file == NULL || alx_file_fd(file) < 0 || alx_file_length(file) <= OPEN_SMALL_BYTES_MAX
                ? 0
                : passthrough_open(files->passthrough, alx_file_fd(file));
 }
