@@ -12,6 +12,7 @@
 #include "fuse/ops/invalidate.h"
 #include "fuse/ops/ops.h"
 
+#define LATE_REPLIES_MAX 1000u /* to one lookup, each overtaken by a local change of the name */
 #define STATFS_BLOCK_BYTES 16384u
 /* No other client adds a name to a delegated directory, or for 200 ms afterwards (posix.proto). */
 #define DELEGATED_NEGATIVE_NS 150000000u
@@ -38,7 +39,7 @@ static enum alx_code look_up(fuse_req_t request, struct node *directory, const c
     struct alx_status *status = NULL;
     char path[PATH_BUFFER_BYTES];
     uint64_t asked_ns = clock_mono_ns(clock_real());
-    unsigned restarts = 0;
+    unsigned restarts = 0, late_replies = 0;
     enum alx_code code;
     bool late;
 
@@ -59,10 +60,12 @@ static enum alx_code look_up(fuse_req_t request, struct node *directory, const c
         if (code == ALX_OK) {
             *out_node = node_look_up(mount->nodes, directory, name, status, asked_ns, &late);
         }
-    } while (late || (code != ALX_OK && op_follow(request, directory, &restarts, err)));
+    } while (late ? ++late_replies < LATE_REPLIES_MAX
+                  : code != ALX_OK && op_follow(request, directory, &restarts, err));
     if (code == ALX_OK && *out_node == NULL) {
         alx_status_free(status);
-        code = alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, ENOMEM, "lookup: out of memory");
+        code = late ? alx_fail_posix(err, ALX_ABORTED, ESTALE, "%s keeps changing", path)
+                    : alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, ENOMEM, "lookup: out of memory");
     }
     if (code == ALX_OK) {
         *out_status = status;

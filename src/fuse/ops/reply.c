@@ -15,6 +15,10 @@
 #define NS_PER_S 1000000000ull
 #define PAGES_BLOCK 4096u
 
+#define OPS_NAME(function, name) name,
+static const char *const op_names[OP_COUNT] = {OPS_MAP(OPS_NAME)};
+#undef OPS_NAME
+
 void reply_errno(fuse_req_t request, enum op op, int error)
 {
     metric_add(fuse_metrics.errors[op], 1);
@@ -66,7 +70,7 @@ void reply_failed(fuse_req_t request, enum op op, const struct alx_error *err)
     int error = reply_errno_for(op, err);
 
     if (error != ENOENT && error != EINTR) {
-        LOG_DEBUG("event=request_failed op=%d code=%s error=\"%s\"", (int)op,
+        LOG_DEBUG("event=request_failed op=%s code=%s error=\"%s\"", op_names[op],
                   alx_code_name((int)err->code), log_text(err->message));
     }
     /* Log the cause, since these errno values do not reveal it. */
@@ -74,7 +78,7 @@ void reply_failed(fuse_req_t request, enum op op, const struct alx_error *err)
         static _Atomic long long last_ms;
 
         if (log_every(&last_ms, 1000)) {
-            LOG_WARN("event=request_failed op=%d code=%s error=\"%s\"", (int)op,
+            LOG_WARN("event=request_failed op=%s code=%s error=\"%s\"", op_names[op],
                      alx_code_name((int)err->code), log_text(err->message));
         }
     }
