@@ -243,7 +243,7 @@ void open_local_cancel(void *service, struct rpc_call *call)
 struct create_item {
     struct list_node link;
     uint64_t block_id, reserve_bytes;
-    bool only_reserve, keep_on_failure, pin;
+    bool only_reserve, pin;
     char medium[TIER_NAME_BYTES];
 };
 
@@ -258,9 +258,11 @@ struct create_local {
     /* Used only by the job. */
     struct staging_file *file;
     uint64_t block_id;
-    bool keep_on_failure, pin;
+    bool pin;
 };
 
+/* Always discard an uncommitted block. Clients set cleanup_on_failure=false only to move it to
+ * Alluxio's UFS tier, which is not supported. */
 static void end_create(struct create_local *stream, const struct alx_error *error)
 {
     staging_abort(stream->file);
@@ -304,7 +306,6 @@ static enum alx_code create_block(struct create_local *stream, const struct crea
         return code;
     }
     stream->block_id = item->block_id;
-    stream->keep_on_failure = item->keep_on_failure;
     stream->pin = item->pin;
     reply.path = (char *)(uintptr_t)staging_path(stream->file);
     rpc_call_send(stream->call, &reply.base);
@@ -459,7 +460,6 @@ static struct create_item *parse_item(struct rpc_call *call, struct rpc_bytes me
     item->block_id = (uint64_t)wire->block_id;
     item->reserve_bytes = (uint64_t)wire->space_to_reserve;
     item->only_reserve = wire->only_reserve_space;
-    item->keep_on_failure = wire->has_cleanup_on_failure && !wire->cleanup_on_failure;
     item->pin = wire->pin_on_create;
     if (wire->medium_type != NULL) {
         memcpy(item->medium, wire->medium_type, strlen(wire->medium_type));
