@@ -415,8 +415,8 @@ void local_watch_close(struct ufs_watch *base)
 
 static enum alx_code init_watch(struct local_watch *watch, const char *path, struct alx_error *err)
 {
-    struct stat st;
-    int fd;
+    struct stat st = {0};
+    int fd, error;
 
     watch->events_fd = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
     if (watch->events_fd < 0 && errno == EMFILE) {
@@ -429,10 +429,13 @@ static enum alx_code init_watch(struct local_watch *watch, const char *path, str
     }
     watch->mounts = hash_mounts(watch->ufs);
     fd = local_openat(watch->ufs, path, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    if (fd < 0 || fstat(fd, &st) != 0) {
-        return local_fail(watch->ufs, errno, "watching", path, err);
+    error = fd < 0 || fstat(fd, &st) != 0 ? errno : 0;
+    if (fd >= 0) {
+        (void)close(fd);
     }
-    (void)close(fd);
+    if (error != 0) {
+        return local_fail(watch->ufs, error, "watching", path, err);
+    }
     watch->device = st.st_dev;
     watch->inode = st.st_ino;
     watch->top = add_node(watch, NULL, path);
