@@ -164,7 +164,8 @@ enum alx_code alx_from_errno(struct alx_error *err, int error, const char *forma
         return code;
     }
     va_start(args, format);
-    fill_error(err, code, error, format, args);
+    /* A peer that is down must not look like an unavailable UFS, whose mark has the same number. */
+    fill_error(err, code, error == ALX_ERRNO_UFS_UNAVAILABLE ? EHOSTUNREACH : error, format, args);
     va_end(args);
     used = strlen(err->message);
     (void)snprintf(err->message + used, sizeof(err->message) - used, ": %s",

@@ -98,6 +98,8 @@ static void errnos_keep_their_number_and_get_a_code(void **state)
         assert_int_equal(alx_error_errno(&err), rows[i].error);
         assert_memory_equal(err.message, "opening /x: ", 12);
     }
+    assert_int_equal(alx_from_errno(&err, EHOSTDOWN, "connecting"), ALX_UNAVAILABLE);
+    assert_false(alx_error_is_ufs(&err));
 }
 
 int main(void)
