@@ -105,6 +105,12 @@ set_target_properties(rpc_echo_server PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAK
 add_test(NAME layers COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/layers.py
     ${PROJECT_SOURCE_DIR})
 
+# Check that the public headers, the exported symbols and the manual agree.
+if(TARGET alluxd AND NOT CMAKE_CROSSCOMPILING)
+    add_test(NAME api COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/api.py
+        ${PROJECT_SOURCE_DIR} $<TARGET_FILE:alluxd> ${PROJECT_VERSION})
+endif()
+
 # Check that sources and documents use standard terms.
 add_test(NAME vocabulary COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/vocabulary.py
     ${PROJECT_SOURCE_DIR})

@@ -69,7 +69,7 @@ def add_stack(top, folders, below):
 
 
 add_stack("worker", "store master ufs parts.h tasks rpc local", BELOW)
-CLIENT = add_stack("client", "status workers meta admin read write",
+CLIENT = add_stack("client", "private_api.h status workers meta admin read write",
                    BELOW_RPC + ["common/rpc", "common/rpc/client"] + PUBLIC)
 # Programs built on the client library. They may use its non-public headers where necessary.
 OVER_CLIENT = ["common/base", "common/conf", "common/metrics", "common/net"] + CLIENT + PUBLIC

@@ -10,6 +10,7 @@ extern "C" {
 #endif
 
 struct alx_load_options {
+    size_t size;
     uint64_t bandwidth_bytes; /* per second, for all workers together; 0: no limit */
     bool verify;              /* check again at the end, and load what is missing */
     bool partial_listing;     /* start at once, without counting the files first */
@@ -27,18 +28,21 @@ struct alx_load_options {
 };
 /* Submit a job that loads all files at and below @path. Returns once the job would survive the loss
  * of a master. If this user already runs a load there with the same replication and workers, that
- * job adopts @bandwidth_bytes and @verify, and *out_new is false. */
+ * job adopts @bandwidth_bytes and @verify, and *out_new is false. Pass *out_id to alx_job_get(),
+ * which also reports the files that failed. */
 ALX_MUST_USE enum alx_code alx_job_load(struct alx_fs *fs, const char *path,
                                         const struct alx_load_options *options, int64_t *out_id,
                                         bool *out_new, struct alx_error *err);
 
 struct alx_copy_options {
+    size_t size;
     bool overwrite;           /* replace existing files; otherwise each counts as failed */
     uint64_t bandwidth_bytes; /* per second, for all workers together; 0: no limit */
 };
 /* Submit a job that copies a file, or a tree with its links and modes, to @target. The calling user
  * owns the copies. Returns once the job would survive the loss of a master. If this user already
- * runs the same copy, that job adopts @options for its remaining files. */
+ * runs the same copy, that job adopts @options for its remaining files. Pass *out_id to
+ * alx_job_get(), which also reports the files that failed. */
 ALX_MUST_USE enum alx_code alx_job_copy(struct alx_fs *fs, const char *source, const char *target,
                                         const struct alx_copy_options *options, int64_t *out_id,
                                         struct alx_error *err);
@@ -60,6 +64,7 @@ struct alx_job_failure {
     const char *path, *reason;
 };
 struct alx_job {
+    size_t size;
     int64_t id;
     const char *path;
     enum alx_job_state state;
@@ -74,49 +79,15 @@ struct alx_job {
     bool fits;    /* load: the data was counted, and loading has started */
     bool refused; /* load: the data was counted and does not fit, so the job fails */
 };
-/* Get the progress of job @id. Free *out_job with alx_job_free(). NOT_FOUND: no such job. */
+/* Get the current progress of job @id. Free *out_job with alx_job_free(). NOT_FOUND: no such
+ * job. */
 ALX_MUST_USE enum alx_code alx_job_get(struct alx_fs *fs, int64_t id, struct alx_job **out_job,
                                        struct alx_error *err);
 /* Free @job and everything it points to. NULL is a no-op. */
 void alx_job_free(struct alx_job *job);
-/* Cancel job @id. *out_stopped is false if it had already ended. */
+/* Cancel job @id. *out_stopped is false if it had already ended. NOT_FOUND: no such job. */
 ALX_MUST_USE enum alx_code alx_job_cancel(struct alx_fs *fs, int64_t id, bool *out_stopped,
                                           struct alx_error *err);
-
-/* A job as Alluxio's job master reports it. */
-struct alx_job_info {
-    int64_t id;
-    const char *name;        /* "Load" */
-    const char *status;      /* "RUNNING", "COMPLETED", "FAILED", "CANCELED" */
-    const char *description; /* the request */
-    const char *error;       /* why it failed, or "" */
-    int64_t updated_ms;      /* since the epoch */
-};
-/* @job is valid until the callback returns. */
-typedef void (*alx_job_visit_fn)(void *context, const struct alx_job_info *job);
-/* Call @visit for each job, oldest first. */
-ALX_MUST_USE enum alx_code alx_job_list(struct alx_fs *fs, alx_job_visit_fn visit, void *context,
-                                        struct alx_error *err);
-/* Call @visit once, for job @id. NOT_FOUND: no such job. */
-ALX_MUST_USE enum alx_code alx_job_info(struct alx_fs *fs, int64_t id, alx_job_visit_fn visit,
-                                        void *context, struct alx_error *err);
-typedef void (*alx_job_file_fn)(void *context, const char *path, bool failed);
-/* Call @visit for each file that job @id has processed, starting with at most 100 failed ones. A
- * running job reports only the failed files. Another user's job reports none. */
-ALX_MUST_USE enum alx_code alx_job_files(struct alx_fs *fs, int64_t id, alx_job_file_fn visit,
-                                         void *context, struct alx_error *err);
-
-struct alx_report_options {
-    bool json, verbose;
-};
-/* Get the progress report of the newest load at @path in Alluxio's format, as text or JSON. Free
- * *out_report with free(). NOT_FOUND: there is no such load. */
-ALX_MUST_USE enum alx_code alx_job_load_report(struct alx_fs *fs, const char *path,
-                                               struct alx_report_options options, char **out_report,
-                                               struct alx_error *err);
-/* Stop the load at @path. *out_stopped is false if none is running. */
-ALX_MUST_USE enum alx_code alx_job_load_stop(struct alx_fs *fs, const char *path, bool *out_stopped,
-                                             struct alx_error *err);
 
 #ifdef __cplusplus
 }

@@ -1,4 +1,5 @@
-/* Status codes of the client library and the servers: the 17 codes of gRPC. */
+/* Status codes of the client library and the servers: the 17 codes of gRPC. Any thread may
+ * call the functions, and they cannot fail. */
 #ifndef ALLUXD_STATUS_H
 #define ALLUXD_STATUS_H
 

@@ -7,7 +7,7 @@
 #include <jansson.h>
 #include <stdio.h>
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "client/status/uri.h"
 #include "common/conf/conf.h"
 

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "alluxd/admin.h"
 #include "cli/cli.h"
+#include "client/admin/admin.h"
 
 /* --- getConf --- */
 

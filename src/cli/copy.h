@@ -5,7 +5,7 @@
 #ifndef ALX_CLI_COPY_H
 #define ALX_CLI_COPY_H
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 
 #define COPY_LOCAL_SCHEME "file://" /* prefix of local paths in arguments and output */
 

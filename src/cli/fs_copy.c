@@ -29,7 +29,7 @@ static enum alx_code make_directory(struct alx_fs *fs, const char *path, struct 
 {
     struct alx_mkdir_options options = {.recursive = true, .allow_exists = true};
 
-    return alx_fs_mkdir(fs, path, &options, err);
+    return alx_fs_mkdir(fs, path, &options, NULL, err);
 }
 
 /* --- From the local file system --- */
@@ -39,14 +39,7 @@ static enum alx_code make_directory(struct alx_fs *fs, const char *path, struct 
 static enum alx_code make_link(struct alx_fs *fs, const char *target, const char *path,
                                struct alx_error *err)
 {
-    const struct alx_mkdir_options options = {0};
-    struct alx_status *made;
-
-    if (alx_fs_make_link(fs, target, path, &options, &made, err) != ALX_OK) {
-        return err->code;
-    }
-    alx_status_free(made);
-    return ALX_OK;
+    return alx_fs_make_link(fs, target, path, NULL, NULL, err);
 }
 
 static enum alx_code copy_local_link(struct alx_fs *fs, const char *from, const char *to,

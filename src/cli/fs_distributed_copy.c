@@ -9,8 +9,8 @@
 
 #include <jansson.h>
 
-#include "alluxd/jobs.h"
 #include "cli/cli.h"
+#include "client/admin/admin.h"
 #include "common/base/path.h"
 
 #define SOME_FAILED 1

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "alluxd/jobs.h"
 #include "cli/cli.h"
+#include "client/admin/admin.h"
 
 #define NO_SUCH_JOB 254 /* Alluxio's -2 */
 

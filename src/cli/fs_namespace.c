@@ -5,8 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "alluxd/admin.h"
 #include "cli/cli.h"
+#include "client/admin/admin.h"
 #include "common/base/clock.h"
 #include "common/base/path.h"
 #include "common/conf/secret.h"
@@ -27,7 +27,7 @@ static int run_mkdir(struct cli *cli, int argc, char **argv)
     }
     for (int i = optind; i < argc; i++) {
         if (uri_path(cli->conf, argv[i], path, &err) != ALX_OK ||
-            alx_fs_mkdir(cli->fs, path, &options, &err) != ALX_OK) {
+            alx_fs_mkdir(cli->fs, path, &options, NULL, &err) != ALX_OK) {
             result = cli_fail(&err);
         } else {
             printf("Successfully created directory %s\n", path);

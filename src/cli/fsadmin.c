@@ -3,11 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "alluxd/admin.h"
 #include "cli/cli.h"
+#include "client/admin/admin.h"
 #include "common/base/eviction.h"
-#include "common/base/nearest.h"
 #include "common/base/format.h"
+#include "common/base/nearest.h"
 
 #define HOSTS_MAX 1024
 

@@ -2,8 +2,8 @@
 #include <getopt.h>
 #include <string.h>
 
-#include "alluxd/admin.h"
 #include "cli/cli.h"
+#include "client/admin/admin.h"
 
 #define PROPERTIES_MAX 128
 

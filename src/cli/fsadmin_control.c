@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "alluxd/admin.h"
 #include "cli/cli.h"
+#include "client/admin/admin.h"
 #include "common/base/ids.h"
 
 /* --- getBlockInfo --- */

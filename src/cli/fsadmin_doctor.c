@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "alluxd/admin.h"
 #include "cli/cli.h"
+#include "client/admin/admin.h"
 
 #define HOST_BYTES 256u
 

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "alluxd/admin.h"
 #include "cli/cli.h"
+#include "client/admin/admin.h"
 
 #define REPLY_TIMEOUT_MS 3000u
 #define POLL_US 200000u

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "alluxd/admin.h"
 #include "cli/cli.h"
+#include "client/admin/admin.h"
 #include "client/meta/path_defaults.h"
 #include "common/base/path.h"
 

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "alluxd/admin.h"
 #include "cli/cli.h"
+#include "client/admin/admin.h"
 #include "common/base/clock.h"
 
 #define WORKERS_MAX 1024u

@@ -6,9 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "alluxd/admin.h"
-#include "alluxd/jobs.h"
 #include "cli/cli.h"
+#include "client/admin/admin.h"
 
 /* Parse a job ID. Print an error and return false if invalid. */
 static bool parse_id(const char *text, int64_t *out)

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "alluxd/admin.h"
 #include "cli/cli.h"
+#include "client/admin/admin.h"
 #include "common/http/http.h"
 #include "common/http/text.h"
 #include "common/net/password.h"

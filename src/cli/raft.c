@@ -9,8 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "alluxd/admin.h"
 #include "cli/cli.h"
+#include "client/admin/admin.h"
 #include "common/base/clock.h"
 
 #define REPLY_TIMEOUT_MS 3000u

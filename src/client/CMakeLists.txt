@@ -1,7 +1,7 @@
 alx_library(alx_client alx_rpc alx_net alx_conf alx_metrics alx_proto)
 
-# The shared library for external programs. It exports only alx_* symbols, so that the internal
-# libraries can change freely.
+# The shared library for external programs. It exports only the functions of include/alluxd, so that
+# everything else can change freely.
 if(NOT ALLUXD_SANITIZE)
     add_library(alluxd SHARED $<TARGET_OBJECTS:alx_client>)
     target_link_libraries(alluxd PRIVATE alx_flags alx_rpc alx_net alx_conf alx_metrics alx_proto)

@@ -382,7 +382,8 @@ static bool may_replace(const struct alx_file *file, const struct alx_status *ne
     const struct alx_status *old = file->status;
 
     return newest->length_bytes == old->length_bytes ||
-           (newest->length_bytes > old->length_bytes && newest->grown_id == old->grown_id);
+           (newest->length_bytes > old->length_bytes &&
+            status_private(newest)->grown_id == status_private(old)->grown_id);
 }
 
 /* Find the file to read after a failed read. Uncached data is requested by path, so a renamed file

@@ -221,13 +221,16 @@ enum alx_code alx_file_create(struct alx_fs *fs, const char *path,
                               const struct alx_create_options *wanted, struct alx_file **out_file,
                               struct alx_error *err)
 {
-    struct alx_create_options with_ttl = *OPTIONS_OR_DEFAULT(alx_create_options, wanted);
+    struct alx_create_options with_ttl;
     struct alx_create_options *options = &with_ttl;
     char normal[PATH_BUFFER_BYTES];
     struct alx_file *file;
     Alluxio__Grpc__File__WritePType type;
-    enum alx_code code = fs_check_mode(options->mode, err);
+    enum alx_code code = OPTIONS_COPY(options, wanted, expected_bytes, err);
 
+    if (code == ALX_OK) {
+        code = fs_check_mode(options->mode, err);
+    }
     if (code == ALX_OK) {
         code = fs_check_ttl_action(options->ttl_action, err);
     }
@@ -647,7 +650,7 @@ static bool follow_rename(struct alx_fs *fs, int64_t file_id, char *path, bool *
 static struct alx_existing existing_of(const struct alx_file *file,
                                        const struct alx_existing *wanted)
 {
-    struct alx_existing existing = *OPTIONS_OR_DEFAULT(alx_existing, wanted);
+    struct alx_existing existing = *wanted;
 
     existing.joins =
         existing.joins && (file->continued == NULL || writer_ufs(file->writer) == WRITER_THROUGH);
@@ -732,7 +735,6 @@ enum alx_code alx_file_complete_for(struct alx_file *file, const char *to,
     struct writer_placing placing = {.to = to};
     enum alx_code code = check_writing(file, err);
 
-    existing = OPTIONS_OR_DEFAULT(alx_existing, existing);
     *out_placed = false;
     file->replaces_other = true;
     code = code == ALX_OK ? append_in_ufs(file, to, existing, out_placed, err) : code;

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "alluxd/alluxd.h"
 #include "alluxio/block_master.pb-c.h"
 #include "alluxio/file_system_master.pb-c.h"
+#include "client/private_api.h"
 #include "client/status/client_conf.h"
 #include "common/base/clock.h"
 #include "common/base/ids.h"

@@ -108,7 +108,7 @@ enum alx_code target_mkdir(struct target *target, const char *path, struct alx_e
         struct alx_mkdir_options options = {
             .recursive = true, .allow_exists = true, .write_type = target->write_type};
 
-        return alx_fs_mkdir(target->fs, path, &options, err);
+        return alx_fs_mkdir(target->fs, path, &options, NULL, err);
     }
     if (mkdir(path, 0777) == 0 || errno == EEXIST) {
         return ALX_OK;

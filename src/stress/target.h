@@ -3,7 +3,7 @@
 #ifndef ALX_STRESS_TARGET_H
 #define ALX_STRESS_TARGET_H
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "stress/stress.h"
 
 struct target;

@@ -274,12 +274,6 @@ def test_an_installed_tree_runs(make_node, tmp_path):
         run("alluxio-stop.sh", "all")
     units = {path.name for path in tmp_path.rglob("*.service")}
     assert units == {"alluxio-master.service", "alluxio-worker.service", "alluxio-fuse@.service"}
-    if not os.environ.get("ALLUXD_SANITIZED"):  # these builds have no shared library
-        flags = subprocess.run(["pkg-config", "--cflags", "--libs", str(next(tmp_path.rglob("alluxd.pc")))],
-                               env={**os.environ, "PKG_CONFIG_SYSROOT_DIR": str(tmp_path)},
-                               check=True, capture_output=True, text=True).stdout.split()
-        example = ROOT / "examples/read_file.c"
-        subprocess.run(["gcc", "-o", str(tmp_path / "read_file"), str(example), *flags], check=True)
 
 
 def test_ceph_is_stopped_although_a_daemon_exits_by_itself(tmp_path):

@@ -1,6 +1,6 @@
 /* Administration calls. Each makes one or two requests, and converts the reply to plain structs
  * that point into its arena. */
-#include "alluxd/admin.h"
+#include "client/admin/admin.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -500,7 +500,6 @@ enum alx_code alx_admin_backup(struct alx_fs *fs, const struct alx_backup_option
     Alluxio__Grpc__Meta__BackupPRequest request = ALLUXIO__GRPC__META__BACKUP_PREQUEST__INIT;
     Alluxio__Grpc__Meta__BackupPOptions wire = ALLUXIO__GRPC__META__BACKUP_POPTIONS__INIT;
 
-    options = OPTIONS_OR_DEFAULT(alx_backup_options, options);
     wire.has_localfilesystem = wire.has_runasync = 1;
     wire.localfilesystem = options->local;
     wire.runasync = 1;

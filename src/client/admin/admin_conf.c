@@ -1,8 +1,8 @@
 /* Changing cluster properties and path defaults at run time. */
 #include <stdlib.h>
 
-#include "alluxd/admin.h"
 #include "alluxio/meta_master.pb-c.h"
+#include "client/admin/admin.h"
 #include "client/meta/fs_internal.h"
 #include "client/status/uri.h"
 #include "common/base/arena.h"

@@ -1,5 +1,5 @@
 /* Administration commands for a single server. */
-#include "alluxd/admin.h"
+#include "client/admin/admin.h"
 
 #include "alluxio/block_worker.pb-c.h"
 #include "alluxio/metric_master.pb-c.h"

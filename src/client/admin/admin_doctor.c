@@ -1,8 +1,8 @@
 /* Reports configuration differences between the servers. */
 #include <string.h>
 
-#include "alluxd/admin.h"
 #include "alluxio/meta_master.pb-c.h"
+#include "client/admin/admin.h"
 #include "client/meta/fs_internal.h"
 #include "common/base/arena.h"
 #include "common/base/messages.h"

@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "alluxd/admin.h"
 #include "alluxd/master.pb-c.h"
 #include "alluxio/journal_master.pb-c.h"
 #include "alluxio/meta_master.pb-c.h"
+#include "client/admin/admin.h"
 #include "client/meta/fs_internal.h"
 #include "common/base/clock.h"
 #include "common/base/list.h"

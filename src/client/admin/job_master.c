@@ -1,6 +1,6 @@
 /* Jobs as Alluxio's shell sees them. The masters also serve the job master's RPCs on their own
  * port. */
-#include "alluxd/jobs.h"
+#include "client/admin/admin.h"
 
 #include "alluxio/job_master.pb-c.h"
 #include "client/meta/fs_internal.h"

@@ -1,5 +1,5 @@
 /* Submitting and querying jobs. */
-#include "alluxd/jobs.h"
+#include "client/admin/admin.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -23,7 +23,7 @@ static char **list_of(const char *const *names, size_t *out_count)
 }
 
 enum alx_code alx_job_load(struct alx_fs *fs, const char *path,
-                           const struct alx_load_options *options, int64_t *out_id, bool *out_new,
+                           const struct alx_load_options *wanted, int64_t *out_id, bool *out_new,
                            struct alx_error *err)
 {
     Alluxd__Jobs__SubmitRequest request = ALLUXD__JOBS__SUBMIT_REQUEST__INIT;
@@ -32,21 +32,24 @@ enum alx_code alx_job_load(struct alx_fs *fs, const char *path,
     char normal[PATH_BUFFER_BYTES];
     struct arena *arena = NULL;
     ProtobufCMessage *reply;
-    enum alx_code code = uri_path(fs->conf, path, normal, err);
+    struct alx_load_options options;
+    enum alx_code code = OPTIONS_COPY(&options, wanted, together_bytes, err);
 
-    options = OPTIONS_OR_DEFAULT(alx_load_options, options);
-    load.bandwidth = options->bandwidth_bytes;
-    load.verify = options->verify;
-    load.partial_listing = options->partial_listing;
-    load.replication = options->replication;
-    load.has_look_at_ms = options->look_at_ms != 0;
-    load.look_at_ms = options->look_at_ms;
-    load.has_together_bytes = options->together_bytes != 0;
-    load.together_bytes = options->together_bytes;
-    load.hosts = list_of(options->hosts, &load.n_hosts);
-    load.localities = list_of(options->localities, &load.n_localities);
-    load.excluded_hosts = list_of(options->excluded_hosts, &load.n_excluded_hosts);
-    load.excluded_localities = list_of(options->excluded_localities, &load.n_excluded_localities);
+    if (code == ALX_OK) {
+        code = uri_path(fs->conf, path, normal, err);
+    }
+    load.bandwidth = options.bandwidth_bytes;
+    load.verify = options.verify;
+    load.partial_listing = options.partial_listing;
+    load.replication = options.replication;
+    load.has_look_at_ms = options.look_at_ms != 0;
+    load.look_at_ms = options.look_at_ms;
+    load.has_together_bytes = options.together_bytes != 0;
+    load.together_bytes = options.together_bytes;
+    load.hosts = list_of(options.hosts, &load.n_hosts);
+    load.localities = list_of(options.localities, &load.n_localities);
+    load.excluded_hosts = list_of(options.excluded_hosts, &load.n_excluded_hosts);
+    load.excluded_localities = list_of(options.excluded_localities, &load.n_excluded_localities);
     plan.path = normal;
     plan.kind_case = ALLUXD__JOBS__PLAN__KIND_LOAD;
     plan.load = &load;
@@ -64,7 +67,7 @@ enum alx_code alx_job_load(struct alx_fs *fs, const char *path,
 }
 
 static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const char *target,
-                                 const struct alx_copy_options *options, bool move, int64_t *out_id,
+                                 const struct alx_copy_options *wanted, bool move, int64_t *out_id,
                                  struct alx_error *err)
 {
     Alluxd__Jobs__SubmitRequest request = ALLUXD__JOBS__SUBMIT_REQUEST__INIT;
@@ -74,9 +77,12 @@ static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const ch
     struct arena *arena = NULL;
     ProtobufCMessage *reply;
     struct deadline deadline;
-    enum alx_code code = uri_path(fs->conf, source, from, err);
+    struct alx_copy_options options;
+    enum alx_code code = OPTIONS_COPY(&options, wanted, bandwidth_bytes, err);
 
-    options = OPTIONS_OR_DEFAULT(alx_copy_options, options);
+    if (code == ALX_OK) {
+        code = uri_path(fs->conf, source, from, err);
+    }
     if (code == ALX_OK) {
         code = uri_path(fs->conf, target, to, err);
     }
@@ -87,9 +93,9 @@ static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const ch
         return code;
     }
     copy.has_move = copy.move = move;
-    copy.overwrite = options->overwrite;
-    copy.has_bandwidth = options->bandwidth_bytes > 0;
-    copy.bandwidth = options->bandwidth_bytes;
+    copy.overwrite = options.overwrite;
+    copy.has_bandwidth = options.bandwidth_bytes > 0;
+    copy.bandwidth = options.bandwidth_bytes;
     copy.persist = copy.move || fs_write_type(fs, to, ALX_WRITE_DEFAULT) !=
                                     ALLUXIO__GRPC__FILE__WRITE_PTYPE__MUST_CACHE;
     copy.target = to;
@@ -142,6 +148,7 @@ static enum alx_code parse_job(const Alluxd__Jobs__Job *wire, struct job_holder 
                                                .reason = progress->failures[i]->reason};
     }
     out->job = (struct alx_job){
+        .size = sizeof(out->job),
         .id = wire->id,
         .path = wire->plan->path,
         .state = (enum alx_job_state)progress->state,

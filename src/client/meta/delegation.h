@@ -8,8 +8,8 @@
 #ifndef ALX_CLIENT_DELEGATION_H
 #define ALX_CLIENT_DELEGATION_H
 
-#include "alluxd/alluxd.h"
 #include "alluxd/posix.pb-c.h"
+#include "client/private_api.h"
 
 struct delegations;
 struct delegated;        /* a directory that is, was or may be delegated */

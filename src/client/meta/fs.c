@@ -13,12 +13,14 @@
 #include "alluxio/meta_master.pb-c.h"
 #include "client/status/client_conf.h"
 #include "common/base/clock.h"
+#include "common/base/io.h"
 #include "common/base/log.h"
 #include "common/base/map.h"
 #include "common/base/messages.h"
 #include "common/base/random.h"
 
 #define CLEAN_UP_MS 10000
+#define OPTIONS_BYTES_MAX 4096u /* a larger size is an uninitialized one */
 #define GET_CONFIGURATION_PATH "/alluxio.grpc.meta.MetaMasterConfigurationService/GetConfiguration"
 
 static void disconnect(struct alx_fs *fs)
@@ -52,6 +54,11 @@ void fs_log_slower(const struct alx_fs *fs)
     int64_t ms = conf_ms(fs->conf, CONF_ALLUXIO_USER_LOGGING_THRESHOLD);
 
     call_set_slow_threshold(ms > 0 ? (uint64_t)ms : 0);
+}
+
+int alx_version(void)
+{
+    return ALX_VERSION;
 }
 
 enum alx_code alx_fs_open(struct alx_conf *conf, struct alx_fs **out_fs, struct alx_error *err)
@@ -463,6 +470,26 @@ uint32_t fs_default_mode(const struct alx_fs *fs, uint32_t mode, bool has_mode, 
     }
     umask_text = conf_string(fs->conf, CONF_ALLUXIO_SECURITY_AUTHORIZATION_PERMISSION_UMASK);
     return all & ~(uint32_t)strtoul(umask_text == NULL ? "022" : umask_text, NULL, 8);
+}
+
+enum alx_code fs_copy_options(void *out, size_t out_bytes, const void *in,
+                              size_t first_version_bytes, struct alx_error *err)
+{
+    size_t bytes = in == NULL ? 0 : *(const size_t *)in;
+
+    memset(out, 0, out_bytes);
+    if (bytes % sizeof(size_t) != 0 || bytes > OPTIONS_BYTES_MAX) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT,
+                        "the size field of the options is %zu: set it to their sizeof", bytes);
+    }
+    if (bytes > out_bytes && !io_is_zeros((const char *)in + out_bytes, bytes - out_bytes)) {
+        return alx_fail(err, ALX_UNIMPLEMENTED, "an option is set that needs a newer liballuxd");
+    }
+    if (in != NULL) {
+        memcpy(out, in, bytes == 0 ? first_version_bytes : bytes < out_bytes ? bytes : out_bytes);
+    }
+    *(size_t *)out = out_bytes;
+    return ALX_OK;
 }
 
 enum alx_code fs_check_mode(uint32_t mode, struct alx_error *err)

@@ -1,6 +1,6 @@
-/* Namespace changes. For example, alx_fs_make_directory() normalizes the path, adds an operation id
- * and calls the leader. parse_created() converts the status in the reply, and
- * delegations_apply_reply() records the delegation, if the master granted one.
+/* Namespace changes. For example, alx_fs_mkdir() normalizes the path, adds an operation id and
+ * calls the leader. parse_created() converts the status in the reply, and delegations_apply_reply()
+ * records the delegation, if the master granted one.
  *
  * The operation id makes a call idempotent, so a retry after a lost reply is safe. */
 #include <errno.h>
@@ -39,14 +39,18 @@ static void fill_mkdir(struct alx_fs *fs, const char *path, const struct alx_mkd
     out->options.group = (char *)(uintptr_t)options->group;
 }
 
-/* Normalize @path, and publish a locally created file of that name. */
+/* Copy the caller's options, normalize @path, and publish a locally created file of that name. */
 static enum alx_code prepare_create(struct alx_fs *fs, const char *path,
-                                    const struct alx_mkdir_options *options,
+                                    const struct alx_mkdir_options *wanted,
+                                    struct alx_mkdir_options *options,
                                     char normal[PATH_BUFFER_BYTES], struct alx_error *err)
 {
     struct deadline deadline;
-    enum alx_code code = uri_path(fs->conf, path, normal, err);
+    enum alx_code code = OPTIONS_COPY(options, wanted, group, err);
 
+    if (code == ALX_OK) {
+        code = uri_path(fs->conf, path, normal, err);
+    }
     if (code == ALX_OK) {
         code = fs_check_mode(options->mode, err);
     }
@@ -54,33 +58,6 @@ static enum alx_code prepare_create(struct alx_fs *fs, const char *path,
         code = fs_begin(fs, &deadline, err); /* the options come from the merged configuration */
     }
     return code == ALX_OK ? delegations_publish(fs->delegations, normal, false, err) : code;
-}
-
-enum alx_code alx_fs_mkdir(struct alx_fs *fs, const char *path,
-                           const struct alx_mkdir_options *options, struct alx_error *err)
-{
-    Alluxio__Grpc__File__CreateDirectoryPRequest request =
-        ALLUXIO__GRPC__FILE__CREATE_DIRECTORY_PREQUEST__INIT;
-    Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(fs);
-    char normal[PATH_BUFFER_BYTES];
-    struct delegated *directory;
-    struct mkdir_wire wire;
-    enum alx_code code;
-
-    options = OPTIONS_OR_DEFAULT(alx_mkdir_options, options);
-    code = prepare_create(fs, path, options, normal, err);
-    if (code != ALX_OK) {
-        return code;
-    }
-    fill_mkdir(fs, normal, options, &operation, &wire);
-    request.path = normal;
-    request.options = &wire.options;
-    directory = delegations_begin_add(fs->delegations, normal);
-    code = fs_call_only(fs, FS_SERVICE "CreateDirectory", &request.base,
-                        &alluxio__grpc__file__create_directory_presponse__descriptor, err);
-    delegations_end_add(fs->delegations, directory, false);
-    fs_changed(fs, normal, false);
-    return code;
 }
 
 /* Like fs_call(), for a call that creates @path. */
@@ -106,11 +83,13 @@ static enum alx_code parse_created(const char *path, const Alluxio__Grpc__File__
                         : file_info_to_status(made, out_status, err);
 }
 
-enum alx_code alx_fs_make_directory(struct alx_fs *fs, const char *path,
-                                    const struct alx_mkdir_options *options,
-                                    struct alx_status **out_status, struct alx_error *err)
+enum alx_code alx_fs_mkdir(struct alx_fs *fs, const char *path,
+                           const struct alx_mkdir_options *wanted, struct alx_status **out_status,
+                           struct alx_error *err)
 {
     Alluxd__Posix__MakeDirectoryPRequest request = ALLUXD__POSIX__MAKE_DIRECTORY_PREQUEST__INIT;
+    Alluxio__Grpc__File__CreateDirectoryPRequest plain =
+        ALLUXIO__GRPC__FILE__CREATE_DIRECTORY_PREQUEST__INIT;
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(fs);
     struct alx_status *status = NULL;
     struct delegation_request wish;
@@ -118,17 +97,24 @@ enum alx_code alx_fs_make_directory(struct alx_fs *fs, const char *path,
     struct arena *arena = NULL;
     ProtobufCMessage *message = NULL;
     char normal[PATH_BUFFER_BYTES];
-    enum alx_code code;
+    struct alx_mkdir_options options;
+    enum alx_code code = prepare_create(fs, path, wanted, &options, normal, err);
 
-    options = OPTIONS_OR_DEFAULT(alx_mkdir_options, options);
-    code = prepare_create(fs, path, options, normal, err);
     if (code != ALX_OK) {
         return code;
     }
-    fill_mkdir(fs, normal, options, &operation, &wire);
-    request.path = normal;
-    request.options = &wire.options;
-    request.delegation = delegations_request(fs->delegations, normal, true, &wish);
+    fill_mkdir(fs, normal, &options, &operation, &wire);
+    request.path = plain.path = normal;
+    request.options = plain.options = &wire.options;
+    if (out_status == NULL && !options.delegate) { /* the empty reply is cheaper */
+        code = call_create(fs, normal, FS_SERVICE "CreateDirectory", &plain.base,
+                           &alluxio__grpc__file__create_directory_presponse__descriptor, &arena,
+                           &message, err);
+        arena_free(arena);
+        return code;
+    }
+    request.delegation =
+        delegations_request(options.delegate ? fs->delegations : NULL, normal, true, &wish);
     code = call_create(fs, normal, POSIX_SERVICE "MakeDirectory", &request.base,
                        &alluxd__posix__make_directory_presponse__descriptor, &arena, &message, err);
     const Alluxd__Posix__MakeDirectoryPResponse *reply =
@@ -140,14 +126,16 @@ enum alx_code alx_fs_make_directory(struct alx_fs *fs, const char *path,
     delegations_apply_reply(fs->delegations, &wish, code == ALX_OK ? reply->delegation : NULL,
                             code == ALX_OK ? reply->containers : NULL, status);
     arena_free(arena);
-    if (code == ALX_OK) {
+    if (code == ALX_OK && out_status != NULL) {
         *out_status = status;
+    } else {
+        alx_status_free(status);
     }
     return code;
 }
 
 enum alx_code alx_fs_make_link(struct alx_fs *fs, const char *target, const char *path,
-                               const struct alx_mkdir_options *options,
+                               const struct alx_mkdir_options *wanted,
                                struct alx_status **out_status, struct alx_error *err)
 {
     Alluxd__Posix__MakeLinkPRequest request = ALLUXD__POSIX__MAKE_LINK_PREQUEST__INIT;
@@ -155,26 +143,25 @@ enum alx_code alx_fs_make_link(struct alx_fs *fs, const char *target, const char
     struct arena *arena = NULL;
     ProtobufCMessage *message = NULL;
     char normal[PATH_BUFFER_BYTES];
-    enum alx_code code;
+    struct alx_mkdir_options options;
+    enum alx_code code = prepare_create(fs, path, wanted, &options, normal, err);
 
-    options = OPTIONS_OR_DEFAULT(alx_mkdir_options, options);
-    code = prepare_create(fs, path, options, normal, err);
     if (code != ALX_OK) {
         return code;
     }
     request.path = normal;
     request.target = (char *)(uintptr_t)target;
     request.has_write_type = true;
-    request.write_type = fs_write_type(fs, normal, options->write_type);
-    request.owner = (char *)(uintptr_t)options->owner;
-    request.group = (char *)(uintptr_t)options->group;
+    request.write_type = fs_write_type(fs, normal, options.write_type);
+    request.owner = (char *)(uintptr_t)options.owner;
+    request.group = (char *)(uintptr_t)options.group;
     request.operation_id = &operation;
     code = call_create(fs, normal, POSIX_SERVICE "MakeLink", &request.base,
                        &alluxd__posix__make_link_presponse__descriptor, &arena, &message, err);
     const Alluxd__Posix__MakeLinkPResponse *reply =
         (const Alluxd__Posix__MakeLinkPResponse *)message;
 
-    if (code == ALX_OK) {
+    if (code == ALX_OK && out_status != NULL) {
         code = parse_created(normal, reply->file_info, out_status, err);
     }
     arena_free(arena);
@@ -182,7 +169,7 @@ enum alx_code alx_fs_make_link(struct alx_fs *fs, const char *target, const char
 }
 
 enum alx_code alx_fs_delete(struct alx_fs *fs, const char *path,
-                            const struct alx_delete_options *options, struct alx_error *err)
+                            const struct alx_delete_options *wanted, struct alx_error *err)
 {
     Alluxio__Grpc__File__DeletePRequest request = ALLUXIO__GRPC__FILE__DELETE_PREQUEST__INIT;
     Alluxio__Grpc__File__DeletePOptions wire = ALLUXIO__GRPC__FILE__DELETE_POPTIONS__INIT;
@@ -191,9 +178,12 @@ enum alx_code alx_fs_delete(struct alx_fs *fs, const char *path,
     struct delegation_removal removal;
     struct deadline deadline;
     char normal[PATH_BUFFER_BYTES];
-    enum alx_code code = uri_path(fs->conf, path, normal, err);
+    struct alx_delete_options options;
+    enum alx_code code = OPTIONS_COPY(&options, wanted, sync_parent, err);
 
-    options = OPTIONS_OR_DEFAULT(alx_delete_options, options);
+    if (code == ALX_OK) {
+        code = uri_path(fs->conf, path, normal, err);
+    }
     if (code == ALX_OK) {
         code = fs_begin(fs, &deadline, err);
     }
@@ -207,25 +197,25 @@ enum alx_code alx_fs_delete(struct alx_fs *fs, const char *path,
     request.path = normal;
     request.options = &wire;
     wire.has_recursive = true;
-    wire.recursive = options->recursive;
+    wire.recursive = options.recursive;
     wire.has_alluxioonly = true;
-    wire.alluxioonly = options->alluxio_only;
+    wire.alluxioonly = options.alluxio_only;
     wire.has_unchecked = true;
     wire.unchecked =
-        options->unchecked || conf_bool(fs->conf, CONF_ALLUXIO_USER_FILE_DELETE_UNCHECKED);
-    wire.has_deletemountpoint = options->unmount;
-    wire.deletemountpoint = options->unmount;
-    wire.has_syncparentnexttime = options->sync_parent;
-    wire.syncparentnexttime = options->sync_parent;
+        options.unchecked || conf_bool(fs->conf, CONF_ALLUXIO_USER_FILE_DELETE_UNCHECKED);
+    wire.has_deletemountpoint = options.unmount;
+    wire.deletemountpoint = options.unmount;
+    wire.has_syncparentnexttime = options.sync_parent;
+    wire.syncparentnexttime = options.sync_parent;
     wire.commonoptions = &common;
-    wire.has_folder = options->kind != ALX_DELETE_ANY;
-    wire.folder = options->kind == ALX_DELETE_DIRECTORY;
+    wire.has_folder = options.kind != ALX_DELETE_ANY;
+    wire.folder = options.kind == ALX_DELETE_DIRECTORY;
     delegations_begin_remove(fs->delegations, normal, &removal);
     code = fs_call_only(fs, FS_SERVICE "Remove", &request.base,
                         &alluxio__grpc__file__delete_presponse__descriptor, err);
     delegations_end_remove(fs->delegations, &removal, normal, code == ALX_OK);
     delegations_forget(fs->delegations, normal);
-    fs_changed(fs, normal, options->recursive);
+    fs_changed(fs, normal, options.recursive);
     if (code == ALX_FAILED_PRECONDITION && err->posix == 0) {
         err->posix = ENOTEMPTY; /* what this code means for Remove (wire contract 2.1) */
     }
@@ -489,13 +479,16 @@ static enum alx_code set_others(struct alx_fs *fs, char *path,
 enum alx_code alx_fs_set_attributes(struct alx_fs *fs, const char *path,
                                     const struct alx_attributes *wanted, struct alx_error *err)
 {
-    struct alx_attributes change = *OPTIONS_OR_DEFAULT(alx_attributes, wanted);
+    struct alx_attributes change;
     const struct alx_attributes *attributes = &change;
     struct deadline deadline;
     char normal[PATH_BUFFER_BYTES];
-    enum alx_code code = uri_path(fs->conf, path, normal, err);
+    enum alx_code code = OPTIONS_COPY(&change, wanted, sync_next, err);
 
     change.mask = alx_attributes_mask(&change);
+    if (code == ALX_OK) {
+        code = uri_path(fs->conf, path, normal, err);
+    }
     if (code == ALX_OK) {
         code = check_attributes(attributes, err);
     }
@@ -551,20 +544,24 @@ enum alx_code alx_fs_set_acl(struct alx_fs *fs, const char *path,
         [ALX_ACL_REMOVE_ALL] = ALLUXIO__GRPC__FILE__SET_ACL_ACTION__REMOVE_ALL,
         [ALX_ACL_REMOVE_DEFAULT] = ALLUXIO__GRPC__FILE__SET_ACL_ACTION__REMOVE_DEFAULT,
     };
-    const struct alx_acl_options *options = OPTIONS_OR_DEFAULT(alx_acl_options, wanted);
     Alluxio__Grpc__File__SetAclPRequest request = ALLUXIO__GRPC__FILE__SET_ACL_PREQUEST__INIT;
     Alluxio__Grpc__File__SetAclPOptions wire = ALLUXIO__GRPC__FILE__SET_ACL_POPTIONS__INIT;
     Alluxio__Grpc__File__FileSystemMasterCommonPOptions common;
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(fs);
-    struct acl_entry_wire *entries = calloc(options->entry_count + 1, sizeof(*entries));
-    Alluxio__Grpc__File__PAclEntry **list = calloc(options->entry_count + 1, sizeof(*list));
+    struct acl_entry_wire *entries;
+    Alluxio__Grpc__File__PAclEntry **list;
     struct deadline deadline;
     char normal[PATH_BUFFER_BYTES];
-    enum alx_code code = uri_path(fs->conf, path, normal, err);
+    struct alx_acl_options options;
+    enum alx_code code = OPTIONS_COPY(&options, wanted, entry_count, err);
 
-    if (code == ALX_OK && (size_t)options->change >= sizeof(actions) / sizeof(actions[0])) {
-        code =
-            alx_fail(err, ALX_INVALID_ARGUMENT, "ACL change %d is unknown", (int)options->change);
+    if (code == ALX_OK) {
+        code = uri_path(fs->conf, path, normal, err);
+    }
+    entries = calloc(options.entry_count + 1, sizeof(*entries));
+    list = calloc(options.entry_count + 1, sizeof(*list));
+    if (code == ALX_OK && (size_t)options.change >= sizeof(actions) / sizeof(actions[0])) {
+        code = alx_fail(err, ALX_INVALID_ARGUMENT, "ACL change %d is unknown", (int)options.change);
     }
     if (code == ALX_OK && (entries == NULL || list == NULL)) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "the ACL of %s: out of memory", normal);
@@ -573,29 +570,29 @@ enum alx_code alx_fs_set_acl(struct alx_fs *fs, const char *path,
         code = fs_begin(fs, &deadline, err);
     }
     if (code == ALX_OK) {
-        code = delegations_publish(fs->delegations, normal, options->recursive, err);
+        code = delegations_publish(fs->delegations, normal, options.recursive, err);
     }
     if (code != ALX_OK) {
         goto out;
     }
-    for (size_t i = 0; i < options->entry_count; i++) {
-        fill_acl_entry(&options->entries[i], &entries[i]);
+    for (size_t i = 0; i < options.entry_count; i++) {
+        fill_acl_entry(&options.entries[i], &entries[i]);
         list[i] = &entries[i].entry;
     }
     fs_common_options(fs, ALX_SYNC_DEFAULT, &operation, &common);
     wire.commonoptions = &common;
     wire.has_recursive = true;
-    wire.recursive = options->recursive;
+    wire.recursive = options.recursive;
     request.path = normal;
     request.has_action = true;
-    request.action = actions[options->change];
+    request.action = actions[options.change];
     request.entries = list;
-    request.n_entries = options->entry_count;
+    request.n_entries = options.entry_count;
     request.options = &wire;
     code = fs_call_only(fs, FS_SERVICE "SetAcl", &request.base,
                         &alluxio__grpc__file__set_acl_presponse__descriptor, err);
-    delegations_invalidate(fs->delegations, normal, options->recursive);
-    fs_changed(fs, normal, options->recursive);
+    delegations_invalidate(fs->delegations, normal, options.recursive);
+    fs_changed(fs, normal, options.recursive);
 out:
     free(entries);
     free(list);
@@ -675,41 +672,45 @@ enum alx_code alx_fs_persist(struct alx_fs *fs, const char *path, int64_t wait_m
 
 /* Mount @ufs_uri at @path, or update the existing mount if @ufs_uri is NULL. */
 static enum alx_code set_mount(struct alx_fs *fs, const char *path, const char *ufs_uri,
-                               const struct alx_mount_options *options, struct alx_error *err)
+                               const struct alx_mount_options *wanted, struct alx_error *err)
 {
     Alluxio__Grpc__File__MountPRequest mount = ALLUXIO__GRPC__FILE__MOUNT_PREQUEST__INIT;
     Alluxio__Grpc__File__UpdateMountPRequest update =
         ALLUXIO__GRPC__FILE__UPDATE_MOUNT_PREQUEST__INIT;
     Alluxio__Grpc__File__MountPOptions wire = ALLUXIO__GRPC__FILE__MOUNT_POPTIONS__INIT;
-    Alluxio__Grpc__File__MountPOptions__PropertiesEntry *entries =
-        calloc(options->property_count + 1, sizeof(*entries));
-    Alluxio__Grpc__File__MountPOptions__PropertiesEntry **list =
-        calloc(options->property_count + 1, sizeof(*list));
+    Alluxio__Grpc__File__MountPOptions__PropertiesEntry *entries;
+    Alluxio__Grpc__File__MountPOptions__PropertiesEntry **list;
     const Alluxio__Grpc__File__MountPResponse *mounted; /* both replies have the same fields */
     ProtobufCMessage *reply = NULL;
     struct arena *arena = NULL;
     char normal[PATH_BUFFER_BYTES];
-    enum alx_code code = uri_path(fs->conf, path, normal, err);
+    struct alx_mount_options options;
+    enum alx_code code = OPTIONS_COPY(&options, wanted, warn, err);
 
+    if (code == ALX_OK) {
+        code = uri_path(fs->conf, path, normal, err);
+    }
+    entries = calloc(options.property_count + 1, sizeof(*entries));
+    list = calloc(options.property_count + 1, sizeof(*list));
     if (code == ALX_OK && (entries == NULL || list == NULL)) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "mounting %s: out of memory", normal);
     }
     if (code != ALX_OK) {
         goto out;
     }
-    for (size_t i = 0; i < options->property_count; i++) {
+    for (size_t i = 0; i < options.property_count; i++) {
         entries[i] = (Alluxio__Grpc__File__MountPOptions__PropertiesEntry)
             ALLUXIO__GRPC__FILE__MOUNT_POPTIONS__PROPERTIES_ENTRY__INIT;
-        entries[i].key = (char *)(uintptr_t)options->properties[i].key;
-        entries[i].value = (char *)(uintptr_t)options->properties[i].value;
+        entries[i].key = (char *)(uintptr_t)options.properties[i].key;
+        entries[i].value = (char *)(uintptr_t)options.properties[i].value;
         list[i] = &entries[i];
     }
     wire.has_readonly = true;
-    wire.readonly = options->read_only;
+    wire.readonly = options.read_only;
     wire.has_shared = true;
-    wire.shared = options->shared;
+    wire.shared = options.shared;
     wire.properties = list;
-    wire.n_properties = options->property_count;
+    wire.n_properties = options.property_count;
     mount.alluxiopath = update.alluxiopath = normal;
     mount.ufspath = (char *)(uintptr_t)ufs_uri;
     mount.options = update.options = &wire;
@@ -717,8 +718,8 @@ static enum alx_code set_mount(struct alx_fs *fs, const char *path, const char *
                    ufs_uri != NULL ? &mount.base : &update.base,
                    &alluxio__grpc__file__mount_presponse__descriptor, &arena, &reply, err);
     mounted = (const Alluxio__Grpc__File__MountPResponse *)reply;
-    for (size_t i = 0; code == ALX_OK && options->warn != NULL && i < mounted->n_warnings; i++) {
-        options->warn(mounted->warnings[i]);
+    for (size_t i = 0; code == ALX_OK && options.warn != NULL && i < mounted->n_warnings; i++) {
+        options.warn(mounted->warnings[i]);
     }
     arena_free(arena);
     fs_changed(fs, normal, true);
@@ -731,13 +732,13 @@ out:
 enum alx_code alx_fs_mount(struct alx_fs *fs, const char *path, const char *ufs_uri,
                            const struct alx_mount_options *options, struct alx_error *err)
 {
-    return set_mount(fs, path, ufs_uri, OPTIONS_OR_DEFAULT(alx_mount_options, options), err);
+    return set_mount(fs, path, ufs_uri, options, err);
 }
 
 enum alx_code alx_fs_update_mount(struct alx_fs *fs, const char *path,
                                   const struct alx_mount_options *options, struct alx_error *err)
 {
-    return set_mount(fs, path, NULL, OPTIONS_OR_DEFAULT(alx_mount_options, options), err);
+    return set_mount(fs, path, NULL, options, err);
 }
 
 enum alx_code alx_fs_unmount(struct alx_fs *fs, const char *path, struct alx_error *err)
@@ -769,6 +770,7 @@ static enum alx_code visit_mount(const char *path, const Alluxio__Grpc__File__Mo
             (struct alx_mount_option){info->properties[i]->key, info->properties[i]->value};
     }
     visit(context, &(struct alx_mount_point){
+                       .size = sizeof(struct alx_mount_point),
                        .path = path,
                        .ufs_uri = info->ufsuri == NULL ? "" : info->ufsuri,
                        .ufs_type = info->ufstype == NULL ? "" : info->ufstype,

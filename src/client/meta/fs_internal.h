@@ -4,11 +4,11 @@
 
 #include <pthread.h>
 
-#include "alluxd/alluxd.h"
 #include "alluxio/file_system_master.pb-c.h"
 #include "client/meta/delegation.h"
 #include "client/meta/meta_cache.h"
 #include "client/meta/path_defaults.h"
+#include "client/private_api.h"
 #include "client/status/uri.h"
 #include "client/workers/cache_handle_client.h"
 #include "client/workers/eviction_map.h"
@@ -90,8 +90,14 @@ ALX_MUST_USE enum alx_code fs_check_ttl_action(enum alx_ttl_action action, struc
 /* @action, or the configured action for @path if it is ALX_TTL_DEFAULT. */
 enum alx_ttl_action fs_ttl_action(const struct alx_fs *fs, const char *path,
                                   enum alx_ttl_action action);
-/* @options, or if that is NULL a zeroed struct @type that lives until the end of the block. */
-#define OPTIONS_OR_DEFAULT(type, options) ((options) != NULL ? (options) : &(const struct type){0})
+/* Copy the caller's options @in, which may be NULL or of another version, to *@out; see
+ * "Compatibility" in alluxd.h. @last is the last field that the struct had in version 0.1. Never
+ * change it: it defines what a size of 0 means. */
+#define OPTIONS_COPY(out, in, last, err)                                                           \
+    fs_copy_options(out, sizeof(*(out)), in,                                                       \
+                    offsetof(__typeof__(*(in)), last) + sizeof((out)->last), err)
+ALX_MUST_USE enum alx_code fs_copy_options(void *out, size_t out_bytes, const void *in,
+                                           size_t first_version_bytes, struct alx_error *err);
 /* The options of CreateFile, also used to publish a locally created file. They are filled in place,
  * and point to each other and to @operation. */
 struct create_wire {

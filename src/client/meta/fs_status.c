@@ -181,7 +181,7 @@ static enum alx_code find_by_id(struct alx_fs *fs, int64_t file_id, int64_t orig
                           err);
         arena_free(arena);
         if (code == ALX_OK && (*out_status)->file_id != file_id &&
-            (origin_id == 0 || (*out_status)->origin_id != origin_id)) {
+            (origin_id == 0 || status_private(*out_status)->origin_id != origin_id)) {
             alx_status_free(*out_status);
             code = ALX_NOT_FOUND;
         }
@@ -508,16 +508,19 @@ static enum alx_code list_stream(struct listing *listing, struct list_request *l
 }
 
 enum alx_code alx_fs_list(struct alx_fs *fs, const char *path,
-                          const struct alx_list_options *options, alx_list_fn visit, void *context,
+                          const struct alx_list_options *wanted, alx_list_fn visit, void *context,
                           struct alx_error *err)
 {
     char normal[PATH_BUFFER_BYTES];
     struct listing listing = {.fs = fs, .path = normal, .visit = visit, .context = context};
     struct list_request list;
     struct deadline deadline;
-    enum alx_code code = uri_path(fs->conf, path, normal, err);
+    struct alx_list_options options;
+    enum alx_code code = OPTIONS_COPY(&options, wanted, directory, err);
 
-    options = OPTIONS_OR_DEFAULT(alx_list_options, options);
+    if (code == ALX_OK) {
+        code = uri_path(fs->conf, path, normal, err);
+    }
     if (code == ALX_OK) {
         code =
             fs_begin(fs, &deadline, err); /* the options below come from the merged configuration */
@@ -528,10 +531,10 @@ enum alx_code alx_fs_list(struct alx_fs *fs, const char *path,
     if (code != ALX_OK) {
         return code;
     }
-    fill_list_request(fs, options, &list);
-    return options->recursive || options->load_metadata_only
+    fill_list_request(fs, &options, &list);
+    return options.recursive || options.load_metadata_only
                ? list_stream(&listing, &list, err)
-               : list_pages(&listing, &list, options, err);
+               : list_pages(&listing, &list, &options, err);
 }
 
 enum fs_file_place fs_file_place(struct alx_fs *fs, int64_t file_id, const char *path,

@@ -4,7 +4,7 @@
 #ifndef ALX_CLIENT_META_CACHE_H
 #define ALX_CLIENT_META_CACHE_H
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "common/base/clock.h"
 
 struct meta_cache;

@@ -4,7 +4,7 @@
 #ifndef ALX_CLIENT_WATCH_H
 #define ALX_CLIENT_WATCH_H
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 
 struct watch;
 

@@ -2,7 +2,7 @@
 #ifndef ALX_CLIENT_VERSION_READER_H
 #define ALX_CLIENT_VERSION_READER_H
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 
 struct version_reader {
     const struct alx_status *status; /* borrowed */

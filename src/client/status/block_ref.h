@@ -3,8 +3,8 @@
 #ifndef ALX_CLIENT_BLOCK_REF_H
 #define ALX_CLIENT_BLOCK_REF_H
 
-#include "alluxd/alluxd.h"
 #include "alluxio/protocol.pb-c.h"
+#include "client/private_api.h"
 #include "common/conf/conf.h"
 
 uint64_t block_ref_id(const struct alx_status *status, uint64_t index);

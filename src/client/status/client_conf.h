@@ -3,7 +3,7 @@
 #ifndef ALX_CLIENT_CLIENT_CONF_H
 #define ALX_CLIENT_CLIENT_CONF_H
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "common/conf/conf.h"
 
 /* @conf is borrowed until alx_conf_free() of the result, which leaves @conf alone. NULL when

@@ -111,11 +111,12 @@ static bool same_lists(const struct alx_status *a, const struct alx_status *b)
  * can_be_compact_status(). */
 static bool is_like(const struct alx_status *a, const struct alx_status *b)
 {
-    static_assert(sizeof(void *) != 8 || sizeof(*a) == 288,
+    static_assert(sizeof(void *) != 8 || sizeof(struct status_private) == 304,
                   "a new field belongs here, or into put_status()");
     return a->block_size_bytes == b->block_size_bytes && a->pinned == b->pinned &&
            a->cacheable == b->cacheable && a->persisted == b->persisted &&
-           a->mount_point == b->mount_point && a->alone == b->alone && a->ttl_ms == b->ttl_ms &&
+           a->mount_point == b->mount_point &&
+           status_private(a)->alone == status_private(b)->alone && a->ttl_ms == b->ttl_ms &&
            a->ttl_action == b->ttl_action && a->mode == b->mode && a->mount_id == b->mount_id &&
            a->in_alluxio_percentage == b->in_alluxio_percentage &&
            a->in_memory_percentage == b->in_memory_percentage &&
@@ -256,9 +257,9 @@ static void put_status(struct encoder *out, const struct alx_status *s,
                strlen(s->name) + strlen(s->path) + strlen(s->ufs_path) + strlen(s->ufs_fingerprint),
                0);
     put_number(out, (uint64_t)s->file_id, (uint64_t)model->file_id);
-    put_number(out, (uint64_t)s->origin_id, (uint64_t)s->file_id);
-    put_number(out, (uint64_t)s->grown_id, (uint64_t)s->file_id);
-    put_number(out, (uint64_t)s->displaced_id, 0);
+    put_number(out, (uint64_t)status_private(s)->origin_id, (uint64_t)s->file_id);
+    put_number(out, (uint64_t)status_private(s)->grown_id, (uint64_t)s->file_id);
+    put_number(out, (uint64_t)status_private(s)->displaced_id, 0);
     put_number(out, s->length_bytes, 0);
     put_number(out, (uint64_t)s->modification_time_ns, (uint64_t)model->modification_time_ns);
     put_number(out, (uint64_t)s->access_time_ns, (uint64_t)s->modification_time_ns);
@@ -356,9 +357,9 @@ static void get_status(struct decoder *in, struct alx_status *s, struct alx_bloc
                        const struct alx_status *model)
 {
     s->file_id = (int64_t)get_number(in, (uint64_t)model->file_id);
-    s->origin_id = (int64_t)get_number(in, (uint64_t)s->file_id);
-    s->grown_id = (int64_t)get_number(in, (uint64_t)s->file_id);
-    s->displaced_id = (int64_t)get_number(in, 0);
+    status_private(s)->origin_id = (int64_t)get_number(in, (uint64_t)s->file_id);
+    status_private(s)->grown_id = (int64_t)get_number(in, (uint64_t)s->file_id);
+    status_private(s)->displaced_id = (int64_t)get_number(in, 0);
     s->length_bytes = get_number(in, 0);
     s->modification_time_ns = (int64_t)get_number(in, (uint64_t)model->modification_time_ns);
     s->access_time_ns = (int64_t)get_number(in, (uint64_t)s->modification_time_ns);

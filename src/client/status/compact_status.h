@@ -4,7 +4,7 @@
 #ifndef ALX_CLIENT_COMPACT_STATUS_H
 #define ALX_CLIENT_COMPACT_STATUS_H
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 
 struct compact_status;
 struct status_models; /* the models of recently seen kinds of files */

@@ -33,12 +33,6 @@ struct packer {
     size_t used_bytes;
 };
 
-struct packed_status {
-    _Atomic unsigned references;
-    struct alx_status *base; /* if not NULL, strings and arrays may point into it */
-    struct alx_status status;
-};
-
 static void *pack(struct packer *packer, size_t bytes)
 {
     void *result = packer->base == NULL ? NULL : packer->base + packer->used_bytes;
@@ -241,10 +235,8 @@ static void pack_status(struct packer *packer, struct alx_status *status,
                         const Alluxio__Grpc__File__FileInfo *info)
 {
     *status = (struct alx_status){
+        .size = sizeof(*status),
         .file_id = info->fileid,
-        .origin_id = info->has_originid ? info->originid : info->fileid,
-        .grown_id = info->has_grownid ? info->grownid : info->fileid,
-        .displaced_id = info->displacedid,
         .name = pack_text(packer, info->name),
         .path = pack_text(packer, info->path),
         .ufs_path = pack_text(packer, info->ufspath),
@@ -261,7 +253,6 @@ static void pack_status(struct packer *packer, struct alx_status *status,
         .cacheable = info->cacheable,
         .persisted = info->persisted,
         .mount_point = info->mountpoint,
-        .alone = info->alone,
         .ttl_ms = info->has_ttl ? info->ttl : -1,
         .ttl_action = ttl_action_from_wire(info->ttlaction),
         .owner = pack_text(packer, info->owner),
@@ -316,7 +307,7 @@ enum alx_code file_info_to_status(const Alluxio__Grpc__File__FileInfo *info,
 {
     struct packer packer = {0};
     struct alx_status counted;
-    struct packed_status *packed;
+    struct status_private *packed;
     enum alx_code code = check_info(info, err);
 
     if (code != ALX_OK) {
@@ -328,7 +319,11 @@ enum alx_code file_info_to_status(const Alluxio__Grpc__File__FileInfo *info,
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "status of a file: out of memory");
     }
     atomic_init(&packed->references, 1);
+    packed->alone = info->alone;
     packed->base = NULL;
+    packed->origin_id = info->has_originid ? info->originid : info->fileid;
+    packed->grown_id = info->has_grownid ? info->grownid : info->fileid;
+    packed->displaced_id = info->displacedid;
     packer = (struct packer){.base = (char *)(packed + 1)};
     pack_status(&packer, &packed->status, info);
     *out_status = &packed->status;
@@ -361,14 +356,9 @@ enum alx_code file_info_of_local_file(const struct local_file_attrs *facts,
     return file_info_to_status(&info, out_status, err);
 }
 
-static struct packed_status *packed_of(const struct alx_status *status)
-{
-    return (struct packed_status *)((uintptr_t)status - offsetof(struct packed_status, status));
-}
-
 struct alx_status *alx_status_ref(const struct alx_status *status)
 {
-    struct packed_status *packed = packed_of(status);
+    struct status_private *packed = status_private(status);
 
     atomic_fetch_add_explicit(&packed->references, 1, memory_order_relaxed);
     return &packed->status;
@@ -377,7 +367,7 @@ struct alx_status *alx_status_ref(const struct alx_status *status)
 void alx_status_free(struct alx_status *status)
 {
     if (status != NULL) {
-        struct packed_status *packed = packed_of(status);
+        struct status_private *packed = status_private(status);
 
         if (atomic_fetch_sub_explicit(&packed->references, 1, memory_order_acq_rel) == 1) {
             alx_status_free(packed->base);
@@ -388,13 +378,17 @@ void alx_status_free(struct alx_status *status)
 
 struct alx_status *status_derive(const struct alx_status *base, size_t own_bytes, void **out_own)
 {
-    struct packed_status *packed = malloc(sizeof(*packed) + own_bytes);
+    struct status_private *packed = malloc(sizeof(*packed) + own_bytes);
 
     if (packed == NULL) {
         return NULL;
     }
     atomic_init(&packed->references, 1);
+    packed->alone = status_private(base)->alone;
     packed->base = alx_status_ref(base);
+    packed->origin_id = status_private(base)->origin_id;
+    packed->grown_id = status_private(base)->grown_id;
+    packed->displaced_id = status_private(base)->displaced_id;
     packed->status = *base;
     *out_own = packed + 1;
     return &packed->status;
@@ -402,7 +396,7 @@ struct alx_status *status_derive(const struct alx_status *base, size_t own_bytes
 
 const struct alx_status *status_base(const struct alx_status *status)
 {
-    return packed_of(status)->base;
+    return status_private(status)->base;
 }
 
 uint32_t alx_attributes_mask(const struct alx_attributes *attributes)

@@ -2,8 +2,8 @@
 #ifndef ALX_CLIENT_FILE_INFO_H
 #define ALX_CLIENT_FILE_INFO_H
 
-#include "alluxd/alluxd.h"
 #include "alluxio/file_system_master.pb-c.h"
+#include "client/private_api.h"
 
 /* Convert @info, in one allocation. INTERNAL: the master's reply is invalid (a negative length, a
  * name with '/'). RESOURCE_EXHAUSTED: out of memory. */

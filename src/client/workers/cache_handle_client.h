@@ -4,7 +4,7 @@
 #ifndef ALX_CLIENT_CACHE_HANDLE_CLIENT_H
 #define ALX_CLIENT_CACHE_HANDLE_CLIENT_H
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "common/net/cache_handle.h"
 #include "common/rpc/client/call.h"
 

@@ -4,7 +4,7 @@
 #ifndef ALX_CLIENT_WORKERS_H
 #define ALX_CLIENT_WORKERS_H
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "client/workers/latency.h"
 #include "client/workers/worker_policy.h"
 #include "common/rpc/client/master_link.h"

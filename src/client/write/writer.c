@@ -135,7 +135,7 @@ enum alx_code writer_open(struct alx_fs *fs, const struct alx_status *status,
     writer->may_move = true;
     writer->handle.fd = -1;
     code = open_local(writer, options, err);
-    if (code == ALX_OK && writer->handle.conn == NULL && options->anywhere) {
+    if (code == ALX_OK && writer->handle.conn == NULL && options->random_access) {
         writer_open_on_disk(writer);
     }
     if (code == ALX_OK && writer_goes_to_ufs(type) && writer_fd(writer) < 0) {

@@ -5,7 +5,7 @@
 #ifndef ALX_FUSE_DIR_COOKIES_H
 #define ALX_FUSE_DIR_COOKIES_H
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "common/base/limits.h"
 
 #define DIR_COOKIES_FIRST 1024u /* the caller may use smaller values */

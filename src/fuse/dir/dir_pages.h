@@ -3,7 +3,7 @@
 #ifndef ALX_FUSE_DIR_PAGES_H
 #define ALX_FUSE_DIR_PAGES_H
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "common/base/pool.h"
 #include "fuse/dir/dir_cookies.h"
 

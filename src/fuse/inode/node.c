@@ -316,7 +316,8 @@ static bool revalidate_node(struct node_table *table, struct node *node,
     /* A file that this mount is writing gets a new id on completion, but keeps its origin. */
     same = node->file_id == status->file_id ||
            (node->writer != NULL && !made &&
-            (node_status(node) == NULL || node_status(node)->origin_id == status->origin_id)) ||
+            (node_status(node) == NULL ||
+             status_private(node_status(node))->origin_id == status_private(status)->origin_id)) ||
            (!made && node_grows(node, status));
     same = same && node->is_directory == status->folder;
     if (!same) {

@@ -14,7 +14,7 @@
 #include <fuse_lowlevel.h>
 #include <pthread.h>
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "common/base/buf.h"
 #include "common/base/list.h"
 #include "common/base/path.h"

@@ -141,7 +141,8 @@ bool node_grows(const struct node *node, const struct alx_status *status)
 
     return old != NULL && node->writer == NULL && !node->unlinked && !node->gone &&
            node->use->passthrough_opens == 0 && status->completed &&
-           status->grown_id == old->grown_id && status->length_bytes >= old->length_bytes;
+           status_private(status)->grown_id == status_private(old)->grown_id &&
+           status->length_bytes >= old->length_bytes;
 }
 
 /* Return true if another client extended the file. False if the permissions changed too: the kernel
@@ -238,7 +239,7 @@ bool node_is_log(const struct node *node)
 {
     const struct alx_status *status = node_status(node);
 
-    return status != NULL && status->grown_id != status->file_id &&
+    return status != NULL && status_private(status)->grown_id != status->file_id &&
            is_within(status->modification_time_ns, NODE_LOG_NS);
 }
 

@@ -9,7 +9,7 @@
 
 #include <stdbool.h>
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "common/base/list.h"
 #include "fuse/inode/node.h"
 

@@ -20,7 +20,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "common/base/clock.h"
 #include "common/base/cond.h"
 #include "common/base/list.h"

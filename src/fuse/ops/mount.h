@@ -2,7 +2,7 @@
 #ifndef ALX_FUSE_MOUNT_H
 #define ALX_FUSE_MOUNT_H
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "common/base/pool.h"
 #include "common/conf/conf.h"
 #include "common/metrics/metrics.h"

@@ -21,7 +21,7 @@ static void create_entry(fuse_req_t request, enum op op, fuse_ino_t parent, cons
 {
     struct mount *mount = mount_of(request);
     struct node *directory = node_of_ino(mount, parent);
-    struct alx_mkdir_options options = {.mode = mode & 07777u, .has_mode = true};
+    struct alx_mkdir_options options = {.mode = mode & 07777u, .has_mode = true, .delegate = true};
     struct owner_names names;
     struct alx_status *status = NULL;
     struct node *node = NULL;
@@ -46,7 +46,7 @@ static void create_entry(fuse_req_t request, enum op op, fuse_ino_t parent, cons
         if (code == ALX_OK) {
             code = target != NULL
                        ? alx_fs_make_link(mount->fs, target, path, &options, &status, &err)
-                       : alx_fs_make_directory(mount->fs, path, &options, &status, &err);
+                       : alx_fs_mkdir(mount->fs, path, &options, &status, &err);
         }
     } while (code != ALX_OK && op_follow(request, directory, &restarts, &err));
     path_lock_release(mount->paths, &use);

@@ -367,7 +367,8 @@ static bool adopt_replacement(struct mount *mount, struct node *node)
     becomes = node_path(mount->nodes, node, path) &&
               alx_fs_get_status(mount->fs, path, ALX_SYNC_DEFAULT, &newest, &ignored) == ALX_OK &&
               !newest->folder && newest->link == NULL &&
-              (newest->origin_id == old->origin_id || same_permissions(newest, old));
+              (status_private(newest)->origin_id == status_private(old)->origin_id ||
+               same_permissions(newest, old));
     alx_status_free(newest);
     alx_status_free(old);
     if (!becomes) {
@@ -622,8 +623,8 @@ static enum alx_code create_handle(fuse_req_t request, const char *path, mode_t 
     struct owner_names names;
     struct alx_create_options options = {.mode = mode & 07777u,
                                          .has_mode = true,
-                                         .anywhere = (flags & O_ACCMODE) == O_RDWR ||
-                                                     (flags & O_APPEND) != 0,
+                                         .random_access = (flags & O_ACCMODE) == O_RDWR ||
+                                                          (flags & O_APPEND) != 0,
                                          .recoverable = true};
 
     op_owner(request, &names);

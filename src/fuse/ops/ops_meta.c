@@ -320,7 +320,8 @@ static enum alx_code status_of(fuse_req_t request, struct node *node,
     if (known == NULL) {
         return code;
     }
-    if (code == ALX_OK && (*out_status)->origin_id == known->origin_id) {
+    if (code == ALX_OK &&
+        status_private(*out_status)->origin_id == status_private(known)->origin_id) {
         alx_status_free(known);
         return code;
     }
@@ -425,11 +426,13 @@ static enum alx_code find_open_file(struct mount *mount, struct node *node,
     enum alx_code code = writers_find(mount->writers, node, &found, err);
 
     if (code == ALX_NOT_FOUND) {
-        code = alx_fs_find_grown(mount->fs, node->file_id, known->origin_id, &found, err);
+        code = alx_fs_find_grown(mount->fs, node->file_id, status_private(known)->origin_id, &found,
+                                 err);
     }
     if (code == ALX_NOT_FOUND) { /* it may have a new version */
         code = alx_fs_get_status(mount->fs, known->path, ALX_SYNC_DEFAULT, &found, err);
-        if (code == ALX_OK && found->origin_id != known->origin_id) {
+        if (code == ALX_OK &&
+            status_private(found)->origin_id != status_private(known)->origin_id) {
             alx_status_free(found);
             code = ALX_NOT_FOUND;
         }

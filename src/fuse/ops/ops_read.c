@@ -300,7 +300,8 @@ static bool has_grown(struct mount *mount, struct node *node, const struct alx_s
     node_lock(mount->nodes, node);
     newest = node_status(node);
     grown = !node->gone && !node->unlinked && newest != NULL && newest->completed &&
-            newest->file_id != content->file_id && newest->grown_id == content->grown_id &&
+            newest->file_id != content->file_id &&
+            status_private(newest)->grown_id == status_private(content)->grown_id &&
             newest->length_bytes > content->length_bytes;
     node_unlock(mount->nodes, node);
     return grown;

@@ -187,10 +187,10 @@ void open_files_await_writer(struct open_files *files, struct node *node, bool a
 {
     node_lock(files->nodes, node);
     if (node_status(node) != NULL) {
-        struct awaited *awaited = awaited_of(files, node_status(node)->origin_id);
+        struct awaited *awaited = awaited_of(files, status_private(node_status(node))->origin_id);
 
-        if (awaits || awaited->origin_id == node_status(node)->origin_id) {
-            awaited->origin_id = node_status(node)->origin_id;
+        if (awaits || awaited->origin_id == status_private(node_status(node))->origin_id) {
+            awaited->origin_id = status_private(node_status(node))->origin_id;
             awaited->until_ns = awaits ? clock_mono_ns(clock_real()) + AWAITED_NS : 0;
         }
     }
@@ -205,8 +205,8 @@ static bool awaits_writer(struct open_files *files, const struct node *node)
     if (node_status(node) == NULL) {
         return false;
     }
-    awaited = awaited_of(files, node_status(node)->origin_id);
-    return awaited->origin_id == node_status(node)->origin_id &&
+    awaited = awaited_of(files, status_private(node_status(node))->origin_id);
+    return awaited->origin_id == status_private(node_status(node))->origin_id &&
            clock_mono_ns(clock_real()) < awaited->until_ns;
 }
 

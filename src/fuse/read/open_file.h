@@ -21,7 +21,7 @@
 #ifndef ALX_FUSE_OPEN_FILE_H
 #define ALX_FUSE_OPEN_FILE_H
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "fuse/inode/node.h"
 #include "fuse/kernel/passthrough.h"
 

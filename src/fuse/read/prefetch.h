@@ -15,7 +15,7 @@
 #ifndef ALX_FUSE_PREFETCH_H
 #define ALX_FUSE_PREFETCH_H
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "fuse/inode/node.h"
 #include "fuse/read/open_file.h"
 

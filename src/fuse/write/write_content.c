@@ -133,7 +133,7 @@ void writer_take_file(struct writer_handle *handle, struct alx_file *file)
         handle->first_id = alx_file_status(file)->file_id;
     }
     if (handle->temp_path == NULL) { /* else it takes over that of the file which it replaces */
-        handle->origin_id = alx_file_status(file)->origin_id;
+        handle->origin_id = status_private(alx_file_status(file))->origin_id;
         handle->named_id = alx_file_status(file)->file_id;
     }
     atomic_store(&handle->writing, true);
@@ -262,14 +262,14 @@ static struct alx_create_options options_of(const struct writer_handle *handle, 
                                            .overwrite = true,
                                            .owner = old->owner,
                                            .group = old->group,
-                                           .anywhere = handle->anywhere};
+                                           .random_access = handle->anywhere};
     }
     return (struct alx_create_options){.mode = !in_place     ? TEMP_MODE
                                                : old != NULL ? old->mode
                                                              : 0,
                                        .has_mode = old != NULL,
                                        .rewrite = true,
-                                       .anywhere = handle->anywhere};
+                                       .random_access = handle->anywhere};
 }
 
 /* At the file's own path, which is empty from then on. ABORTED: another file is there by now. */

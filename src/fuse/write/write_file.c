@@ -260,7 +260,7 @@ enum alx_code writers_create(struct writers *writers, const char *path,
         handle->appends = true;
     }
     handle->empties = (flags & (O_TRUNC | O_EXCL)) == O_TRUNC;
-    handle->anywhere = options->anywhere;
+    handle->anywhere = options->random_access;
     handle->pages = PAGES_KNOWN; /* none */
     *out_handle = handle;
     return ALX_OK;
@@ -506,9 +506,9 @@ enum alx_code writers_open(struct writers *writers, struct node *node,
     }
     handle->old = alx_status_ref(status);
     handle->content_id = handle->named_id = status->file_id;
-    handle->origin_id = status->origin_id;
+    handle->origin_id = status_private(status)->origin_id;
     handle->unfinished = !status->completed;
-    handle->opened_claimed = status->completed && status->alone;
+    handle->opened_claimed = status->completed && status_private(status)->alone;
     handle->anywhere = (flags & O_ACCMODE) == O_RDWR;
     handle->looked_ns = asked_ns;
     lock_always(handle);

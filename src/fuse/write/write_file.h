@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <sys/types.h>
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "fuse/inode/node.h"
 #include "fuse/kernel/passthrough.h"
 #include "fuse/read/open_file.h"

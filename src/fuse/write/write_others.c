@@ -37,15 +37,16 @@
 
 bool writers_can_join(const struct alx_status *status)
 {
-    return status->block_count == 0 && !status->alone;
+    return status->block_count == 0 && !status_private(status)->alone;
 }
 
 /* Each new content takes over the file's first id. Who made the file puts his data before what others have appended, and
  * before nothing else. */
 static bool can_follow(const struct writer_handle *handle, const struct alx_status *status)
 {
-    return !status->folder && status->link == NULL && status->origin_id == handle->origin_id &&
-           (!handle->leads || status->displaced_id == handle->first_id);
+    return !status->folder && status->link == NULL &&
+           status_private(status)->origin_id == handle->origin_id &&
+           (!handle->leads || status_private(status)->displaced_id == handle->first_id);
 }
 
 /* Others have appended to the file, and then moved it, as who rotates logs does. NULL: not so. */
@@ -100,7 +101,7 @@ static enum alx_code find_newest(struct writer_handle *handle, struct alx_status
     if (code == ALX_OK && !status->completed && !writers_can_join(status)) {
         code = alx_fail_posix(err, ALX_UNAVAILABLE, EBUSY, "%s is being written", handle->path);
     }
-    if (code == ALX_OK && status->completed && status->alone) {
+    if (code == ALX_OK && status->completed && status_private(status)->alone) {
         code = alx_fs_claim(handle->writers->fs, status->file_id, NULL, err);
         if (code == ALX_ABORTED && err->posix == ESTALE) { /* the next commit finds that out */
             code = ALX_OK;
@@ -152,7 +153,7 @@ static enum writer_place fetch_own_place(struct writer_handle *handle)
     struct alx_error error;
     enum alx_code code =
         alx_fs_find_grown(handle->writers->fs, id, handle->origin_id, &status, &error);
-    bool lost = code == ALX_OK ? status->file_id != id && status->displaced_id != id
+    bool lost = code == ALX_OK ? status->file_id != id && status_private(status)->displaced_id != id
                                : code == ALX_NOT_FOUND;
 
     alx_status_free(code == ALX_OK ? status : NULL);

@@ -12,7 +12,7 @@
 #include <time.h>
 #include <cmocka.h>
 
-#include "alluxd/alluxd.h"
+#include "client/private_api.h"
 #include "client/status/client_conf.h"
 #include "fake_cluster.h"
 

@@ -1,4 +1,6 @@
-/* In the public API zero means "default" or "unchanged", and NULL options mean all defaults. */
+/* In the public API zero means "default" or "unchanged", and NULL options mean all defaults.
+ * Options may come from a program that was built with an older or a newer header. */
+#include "alluxd/jobs.h"
 #include "client_fixture.h"
 
 static struct alx_status *get_status(const struct fixture *fixture, const char *path,
@@ -78,7 +80,7 @@ static void invalid_attributes_are_refused(void **state)
                          ALX_INVALID_ARGUMENT);
     }
     assert_int_equal(
-        alx_fs_mkdir(fixture.fs, "/d", &(struct alx_mkdir_options){.mode = 010000}, &err),
+        alx_fs_mkdir(fixture.fs, "/d", &(struct alx_mkdir_options){.mode = 010000}, NULL, &err),
         ALX_INVALID_ARGUMENT);
     fixture_stop(&fixture);
 }
@@ -104,7 +106,7 @@ static void null_and_zeroed_options_are_the_defaults(void **state)
     for (size_t i = 0; i < 3; i++) {
         unsigned entries = 0;
 
-        assert_ok(alx_fs_mkdir(fixture.fs, "/d", mkdirs[i], &err), err);
+        assert_ok(alx_fs_mkdir(fixture.fs, "/d", mkdirs[i], NULL, &err), err);
         assert_int_equal(get_mode(&fixture, "/d"), i < 2 ? 0755 : 0);
         assert_ok(alx_file_create(fixture.fs, "/f", creates[i], &file, &err), err);
         assert_ok(alx_file_close(file, &err), err);
@@ -115,6 +117,89 @@ static void null_and_zeroed_options_are_the_defaults(void **state)
         assert_ok(alx_fs_delete(fixture.fs, "/f", NULL, &err), err);
         assert_ok(alx_fs_delete(fixture.fs, "/d", NULL, &err), err);
     }
+    fixture_stop(&fixture);
+}
+
+static void options_of_other_versions_are_accepted(void **state)
+{
+    enum { OURS = sizeof(struct alx_mkdir_options) };
+    static const struct {
+        size_t size;
+        uint64_t unknown_option;
+        enum alx_code code;
+        uint32_t mode;
+    } cases[] = {
+        {0, 1, ALX_OK, 0700},
+        {OURS, 1, ALX_OK, 0700},
+        {sizeof(size_t), 1, ALX_OK, 0755}, /* older: it has no mode */
+        {offsetof(struct alx_mkdir_options, owner), 1, ALX_OK, 0700},
+        {OURS + 8, 0, ALX_OK, 0700},
+        {OURS + 8, 1ull << 63, ALX_UNIMPLEMENTED},
+        {OURS - 1, 0, ALX_INVALID_ARGUMENT},
+        {4096 + 8, 0, ALX_INVALID_ARGUMENT},
+    };
+    struct fixture fixture = fixture_start(&(struct fake_options){0});
+    struct alx_error err;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        const struct {
+            struct alx_mkdir_options known;
+            uint64_t unknown_option;
+        } newer = {{.size = cases[i].size, .mode = 0700}, cases[i].unknown_option};
+
+        assert_int_equal(alx_fs_mkdir(fixture.fs, "/d", &newer.known, NULL, &err), cases[i].code);
+        if (cases[i].code == ALX_OK) {
+            assert_int_equal(get_mode(&fixture, "/d"), cases[i].mode);
+            assert_ok(alx_fs_delete(fixture.fs, "/d", NULL, &err), err);
+        }
+    }
+    fixture_stop(&fixture);
+}
+
+static void assert_too_new(enum alx_code code, const struct alx_error *err)
+{
+    assert_int_equal(code, ALX_UNIMPLEMENTED);
+    assert_non_null(strstr(err->message, "newer liballuxd"));
+}
+
+static void every_call_refuses_options_that_it_does_not_know(void **state)
+{
+    const size_t words[32] = {sizeof(words), [31] = 1};
+    const void *newer = words;
+    struct fixture fixture = fixture_start(&(struct fake_options){0});
+    struct alx_fs *fs = fixture.fs;
+    struct alx_file *file;
+    struct alx_error err;
+    int64_t id;
+    bool is_new;
+
+    (void)state;
+    assert_too_new(alx_fs_list(fs, "/", newer, count_entry, NULL, &err), &err);
+    assert_too_new(alx_fs_make_link(fs, "target", "/f", newer, NULL, &err), &err);
+    assert_too_new(alx_fs_delete(fs, "/f", newer, &err), &err);
+    assert_too_new(alx_fs_set_attributes(fs, "/f", newer, &err), &err);
+    assert_too_new(alx_fs_set_acl(fs, "/f", newer, &err), &err);
+    assert_too_new(alx_fs_mount(fs, "/f", "/ufs", newer, &err), &err);
+    assert_too_new(alx_fs_update_mount(fs, "/f", newer, &err), &err);
+    assert_too_new(alx_file_create(fs, "/f", newer, &file, &err), &err);
+    assert_too_new(alx_job_load(fs, "/f", newer, &id, &is_new, &err), &err);
+    assert_too_new(alx_job_copy(fs, "/f", "/g", newer, &id, &err), &err);
+    assert_too_new(alx_job_move(fs, "/f", "/g", newer, &id, &err), &err);
+    fixture_stop(&fixture);
+}
+
+static void a_result_reports_which_fields_it_has(void **state)
+{
+    struct fixture fixture = fixture_start(&(struct fake_options){0});
+    struct alx_status *status = get_status(&fixture, "/", ALX_SYNC_NEVER);
+    const struct alx_status older = {.size = offsetof(struct alx_status, xattr_count)};
+
+    (void)state;
+    assert_true(ALX_HAS_FIELD(status, xattr_count));
+    assert_true(ALX_HAS_FIELD(&older, xattr_values));
+    assert_false(ALX_HAS_FIELD(&older, xattr_count));
+    alx_status_free(status);
     fixture_stop(&fixture);
 }
 
@@ -141,6 +226,9 @@ int main(void)
         cmocka_unit_test(only_the_attributes_that_are_set_are_sent),
         cmocka_unit_test(invalid_attributes_are_refused),
         cmocka_unit_test(null_and_zeroed_options_are_the_defaults),
+        cmocka_unit_test(options_of_other_versions_are_accepted),
+        cmocka_unit_test(every_call_refuses_options_that_it_does_not_know),
+        cmocka_unit_test(a_result_reports_which_fields_it_has),
         cmocka_unit_test(a_sync_interval_of_zero_is_the_default),
     };
 

@@ -11,11 +11,11 @@
 
 static struct alx_status *make_directory(struct fixture *fixture, const char *path)
 {
-    struct alx_mkdir_options options = {.mode = 0755};
+    struct alx_mkdir_options options = {.mode = 0755, .delegate = true};
     struct alx_status *status = NULL;
     struct alx_error err;
 
-    assert_ok(alx_fs_make_directory(fixture->fs, path, &options, &status, &err), err);
+    assert_ok(alx_fs_mkdir(fixture->fs, path, &options, &status, &err), err);
     assert_true(status->folder);
     return status;
 }

@@ -138,9 +138,9 @@ static void mutations_take_effect(void **state)
     struct alx_error err;
 
     (void)state;
-    assert_ok(alx_fs_mkdir(fixture.fs, "/d", &mkdir, &err), err);
-    assert_int_equal(alx_fs_mkdir(fixture.fs, "/d", &mkdir, &err), ALX_ALREADY_EXISTS);
-    assert_ok(alx_fs_mkdir(fixture.fs, "/d/e", &mkdir, &err), err);
+    assert_ok(alx_fs_mkdir(fixture.fs, "/d", &mkdir, NULL, &err), err);
+    assert_int_equal(alx_fs_mkdir(fixture.fs, "/d", &mkdir, NULL, &err), ALX_ALREADY_EXISTS);
+    assert_ok(alx_fs_mkdir(fixture.fs, "/d/e", &mkdir, NULL, &err), err);
     assert_int_equal(alx_fs_delete(fixture.fs, "/d", &delete, &err), ALX_FAILED_PRECONDITION);
     assert_int_equal(alx_error_errno(&err), ENOTEMPTY);
     assert_ok(alx_fs_rename(fixture.fs, "/d/e", "/f", ALX_RENAME_NEW, &err), err);
@@ -185,7 +185,7 @@ static void retry_after_a_lost_reply_is_idempotent(void **state)
 
     (void)state;
     atomic_store(&fixture.trouble->lose_replies, 1);
-    assert_ok(alx_fs_mkdir(fixture.fs, "/d", &mkdir, &err), err);
+    assert_ok(alx_fs_mkdir(fixture.fs, "/d", &mkdir, NULL, &err), err);
     atomic_store(&fixture.trouble->lose_replies, 1);
     assert_ok(alx_fs_rename(fixture.fs, "/d", "/e", ALX_RENAME_NEW, &err), err);
     atomic_store(&fixture.trouble->lose_replies, 1);
@@ -348,7 +348,7 @@ static void metadata_cache_is_invalidated_by_own_changes(void **state)
     assert_int_equal(alx_fs_get_status(fixture.fs, "/d", ALX_SYNC_DEFAULT, &status, &err),
                      ALX_NOT_FOUND);
     assert_int_equal(fake_cluster_counts(fixture.cluster).calls, calls);
-    assert_ok(alx_fs_mkdir(fixture.fs, "/d", &mkdir, &err), err);
+    assert_ok(alx_fs_mkdir(fixture.fs, "/d", &mkdir, NULL, &err), err);
     assert_ok(alx_fs_get_status(fixture.fs, "/d", ALX_SYNC_DEFAULT, &status, &err), err);
     alx_status_free(status);
     fixture_stop(&fixture);

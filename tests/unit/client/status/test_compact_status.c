@@ -113,9 +113,9 @@ static struct alx_status *status_of(const struct reply *reply)
 static void check_same(const struct alx_status *a, const struct alx_status *b)
 {
     SAME_NUMBER(file_id);
-    SAME_NUMBER(origin_id);
-    SAME_NUMBER(grown_id);
-    SAME_NUMBER(displaced_id);
+    assert_int_equal(status_private(a)->origin_id, status_private(b)->origin_id);
+    assert_int_equal(status_private(a)->grown_id, status_private(b)->grown_id);
+    assert_int_equal(status_private(a)->displaced_id, status_private(b)->displaced_id);
     SAME_NUMBER(length_bytes);
     SAME_NUMBER(block_size_bytes);
     SAME_NUMBER(creation_time_ms);

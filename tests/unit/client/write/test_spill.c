@@ -18,7 +18,7 @@ static struct fixture fixture;
 
 static struct alx_file *create(const char *path, enum alx_write_type type)
 {
-    struct alx_create_options options = {.write_type = type, .anywhere = true};
+    struct alx_create_options options = {.write_type = type, .random_access = true};
     struct alx_file *file = NULL;
     struct alx_error err;
 

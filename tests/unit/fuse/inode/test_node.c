@@ -179,7 +179,7 @@ static void a_file_that_others_append_to_keeps_its_node(void **state)
 
     (void)state;
     set_opens(table, log, 1, 0);
-    status->grown_id = 1;
+    status_private(status)->grown_id = 1;
     status->length_bytes = 5;
     now_there = node_look_up(table, root_of(table), "f", status, now(), &late);
     assert_ptr_equal(now_there, log);

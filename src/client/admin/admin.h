@@ -1,13 +1,9 @@
-/* liballuxd: cluster administration. The rules of alluxd.h apply. Data passed to a callback is
- * valid only until the callback returns. */
-#ifndef ALLUXD_ADMIN_H
-#define ALLUXD_ADMIN_H
+/* Cluster administration, for the alluxio command; not installed or exported. The rules of alluxd.h
+ * apply. Data passed to a callback is valid only until the callback returns. */
+#ifndef ALX_CLIENT_ADMIN_H
+#define ALX_CLIENT_ADMIN_H
 
-#include "alluxd/alluxd.h"
-
-#ifdef __cplusplus
-extern "C" {
-#endif
+#include "alluxd/jobs.h"
 
 /* A byte count for one storage tier. */
 struct alx_tier_space {
@@ -313,7 +309,41 @@ ALX_MUST_USE enum alx_code alx_admin_backup(struct alx_fs *fs,
 ALX_MUST_USE enum alx_code alx_admin_backup_status(struct alx_fs *fs, const char *id,
                                                    struct alx_backup *out, struct alx_error *err);
 
-#ifdef __cplusplus
-}
-#endif
+/* --- Jobs in Alluxio's formats --- */
+
+/* A job as Alluxio's job master reports it. */
+struct alx_job_info {
+    int64_t id;
+    const char *name;        /* "Load" */
+    const char *status;      /* "RUNNING", "COMPLETED", "FAILED", "CANCELED" */
+    const char *description; /* the request */
+    const char *error;       /* why it failed, or "" */
+    int64_t updated_ms;      /* since the epoch */
+};
+/* @job is valid until the callback returns. */
+typedef void (*alx_job_visit_fn)(void *context, const struct alx_job_info *job);
+/* Call @visit for each job, oldest first. */
+ALX_MUST_USE enum alx_code alx_job_list(struct alx_fs *fs, alx_job_visit_fn visit, void *context,
+                                        struct alx_error *err);
+/* Call @visit once, for job @id. NOT_FOUND: no such job. */
+ALX_MUST_USE enum alx_code alx_job_info(struct alx_fs *fs, int64_t id, alx_job_visit_fn visit,
+                                        void *context, struct alx_error *err);
+typedef void (*alx_job_file_fn)(void *context, const char *path, bool failed);
+/* Call @visit for each file that job @id has processed, starting with at most 100 failed ones. A
+ * running job reports only the failed files. Another user's job reports none. */
+ALX_MUST_USE enum alx_code alx_job_files(struct alx_fs *fs, int64_t id, alx_job_file_fn visit,
+                                         void *context, struct alx_error *err);
+
+struct alx_report_options {
+    bool json, verbose;
+};
+/* Get the progress report of the newest load at @path in Alluxio's format, as text or JSON. Free
+ * *out_report with free(). NOT_FOUND: there is no such load. */
+ALX_MUST_USE enum alx_code alx_job_load_report(struct alx_fs *fs, const char *path,
+                                               struct alx_report_options options, char **out_report,
+                                               struct alx_error *err);
+/* Stop the load at @path. *out_stopped is false if none is running. */
+ALX_MUST_USE enum alx_code alx_job_load_stop(struct alx_fs *fs, const char *path, bool *out_stopped,
+                                             struct alx_error *err);
+
 #endif
