@@ -24,7 +24,7 @@ build=(gcc libc6-dev cmake ninja-build pkgconf ccache git ca-certificates fuse3 
 ceph=(ceph-mon ceph-osd ceph-mds radosgw ceph-fuse ceph-common libcephfs2 curl)
 test=("${ceph[@]}" libcmocka-dev python3-pytest python3-pytest-xdist python3-pytest-timeout
     python3-protobuf python3-grpcio python3-grpc-tools
-    g++ clang libclang-rt-dev util-linux iproute2 procps fio)
+    g++ clang libclang-rt-dev util-linux iproute2 procps fio mkdocs)
 # Other versions of clang-format produce a different layout, and only Debian 12 has this one.
 if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then test+=(clang-format-14); fi
 java=(maven default-jdk-headless)
