@@ -137,7 +137,7 @@ def main():
     def ratio(beside, ours):
         return statistics.median(each[beside] / each[ours] for each in rounds)
 
-    print("| what | distributedLoad | baseline | ratio |\n|---|---|---|---|")
+    print("| `distributedLoad` of | Alluxd | compared with | ratio |\n|---|---|---|---|")
     print(f"| {args.files:,} files of {args.bytes:,} bytes | {args.files / tree:,.0f} /s "
           f"| {args.files / copied:,.0f} /s cp -r, two at a time | {ratio(0, 3):.2f} |")
     if peers:

@@ -127,7 +127,7 @@ rows = (("tree", "files of the tree, files/s", 1), ("tree-python", "the same in 
         ("110KiB", "files of 110 KiB, files/s", 1), ("110KiB-python", "the same in Python", 1),
         ("sequential", "1 GiB, first touch, MB/s", 1000), ("again", "the same again", 1000),
         ("random", "random 4 KiB reads/s", 1), ("mapped", "1 GiB mapped, first touch, MB/s", 1000))
-print("| | native | read-write mount | `ro` | `ro,passthrough` |\n|---|---|---|---|---|")
+print("| workload | native | read-write mount | `-o ro` | `-o ro,passthrough` |\n|---|---|---|---|---|")
 for figure, title, unit in rows:
     if figure not in values:
         continue

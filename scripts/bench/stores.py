@@ -375,11 +375,11 @@ class Bench:
         rest = ", ".join(f"{statistics.median(values[name]):,.4g} {name}"
                          for name in sorted(names, key=lambda name: name != best))
         print(f"| {what} | {statistics.median(mine):,.4g} {unit} | {rest} | {ratio:.2f} | "
-              f"{'<=' if less else '>='} {wanted:g} x: {'yes' if reached else 'NO'} |")
+              f"{'<=' if less else '>='} {wanted:g} x: {'met' if reached else '**missed**'} |")
 
     def print_table(self):
         sizes = self.sizes
-        print("| what | ours | baseline | ratio to the best | target |\n|---|---|---|---|---|")
+        print("| workload | Alluxd | compared with | ratio | target |\n|---|---|---|---|---|")
         epoch = f"{sizes.objects:,} objects of 110 KiB, {READERS} readers"
         self.row(f"first epoch, {epoch}", "first", "/s", 1.5)
         self.row("the same", "first", "/s", 0.9, "http_load")

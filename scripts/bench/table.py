@@ -48,7 +48,7 @@ with open(sys.argv[1], encoding="ascii") as results:
         figure, value = line.split()
         values.setdefault(figure, []).append(float(value))
 
-print("| what | ours | baseline | ratio | target |\n|---|---|---|---|---|")
+print("| workload | Alluxd | compared with | ratio | target |\n|---|---|---|---|---|")
 for what, ours, unit, beside, wanted in ROWS:
     if ours not in values or beside and beside[0] not in values:
         continue
@@ -61,5 +61,5 @@ for what, ours, unit, beside, wanted in ROWS:
     if wanted:
         below = wanted < 0  # a negative target is an upper limit
         verdict = (f"{'<' if below else '>='} {abs(wanted):,g}{' x' if beside else ''}: "
-                   f"{'yes' if (reached < -wanted if below else reached >= wanted) else 'NO'}")
+                   f"{'met' if (reached < -wanted if below else reached >= wanted) else '**missed**'}")
     print(f"| {what} | {value:,.0f} {unit} | {beside_text} | {ratio} | {verdict} |")

@@ -87,9 +87,9 @@ def measure_reading(tree, programs, way, shuffled):
         time.sleep(1.1)  # include deferred work, and let the kernel's cached metadata expire
         costs = {name: (spent_s(daemon) - before[name]) / files * 1e6 for name, daemon in daemons.items()}
         second = read(tree, mount.point, shuffled)[1]
-    return {"first pass /s": first, "of native cold": first / cold, **{f"{name} us": us for name, us in costs.items()},
-            "all us": sum(costs.values()), **({} if shuffled else {"cp -r us": copy_s(tree) / files * 1e6}),
-            "second pass /s": second, "of native warm": second / warm}
+    return {"first pass /s": first, "ratio to native cold": first / cold, **{f"{name} us": us for name, us in costs.items()},
+            "all daemons us": sum(costs.values()), **({} if shuffled else {"cp -r us": copy_s(tree) / files * 1e6}),
+            "second pass /s": second, "ratio to native warm": second / warm}
 
 
 def list_s(root):
@@ -108,7 +108,7 @@ def measure_listing(tree, entries, programs, way):
     with node_over(tree, programs) as node, mounted(node, options=WAYS[way]) as mount:
         before = resident_bytes(mount.daemon)
         first, second = list_s(mount.point), list_s(mount.point)
-        return {"first s": first, "second s": second, "of native speed": native / second,
+        return {"first s": first, "second s": second, "ratio to native": native / second,
                 "bytes per entry": (resident_bytes(mount.daemon) - before) / entries}
 
 
