@@ -94,7 +94,7 @@ static int serve(struct conf *conf)
     if (worker_start(&options, &worker, &err) != ALX_OK) {
         return print_failure(&err);
     }
-    LOG_INFO("event=started rpc=%s:%u lease_socket=%s action=register_at_the_master=%s",
+    LOG_INFO("event=started rpc=%s:%u lease_socket=%s master=%s action=register",
              worker->address.host, worker->address.rpc_port,
              conf_string(conf, CONF_ALLUXD_WORKER_LEASE_SOCKET),
              master_name_at(master_client_link(worker->master), 0));

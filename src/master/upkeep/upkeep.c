@@ -269,7 +269,7 @@ static bool mark_files(void *context, Alluxd__Journal__SetAttributes *set)
     if (journal_change(upkeep->master->journal, &command, &result, &err) == ALX_OK) {
         if (lost) {
             LOG_WARN("event=files_lost count=%" PRIu32
-                     " reason=no_worker_holds_all_of_their_blocks_any_more",
+                     " reason=\"some of their blocks are on no worker\"",
                      result.count);
         } else {
             LOG_INFO("event=lost_files_found count=%" PRIu32, result.count);
