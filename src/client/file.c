@@ -700,7 +700,7 @@ bool alx_fs_read_again(struct alx_fs *fs, const uint64_t *file_ids, size_t count
 
 void alx_file_count_read(struct alx_file *file, uint64_t bytes)
 {
-    io_metrics_add_read(file->fs->io_metrics, bytes);
+    io_metrics_add(file->fs->io_metrics, IO_READ_LOCAL, bytes);
 }
 
 const struct alx_status *alx_file_status(const struct alx_file *file)

@@ -5,6 +5,9 @@
 
 #include "alluxd/alluxd.h"
 
+/* Have the master list @fs as the FUSE mount at @point. Call it after the first operation. */
+void alx_fs_announce_mount(struct alx_fs *fs, const char *point);
+
 /* --- Statuses --- */
 
 /* The allocation that holds a struct alx_status, with the fields that applications do not see. */

@@ -334,6 +334,7 @@ enum alx_code serve_mount(const struct serve_request *request, void (*ready)(voi
     (void)snprintf(record.point, sizeof(record.point), "%s", request->point);
     (void)snprintf(record.path, sizeof(record.path), "%s", request->path);
     mount_record_write(&record);
+    alx_fs_announce_mount(mount.fs, request->point);
     set_readahead(&mount, request->point);
     LOG_INFO("event=mounted point=%s path=%s", request->point, log_text(request->path));
     ready(context);

@@ -5,11 +5,13 @@
 
 #include "common/base/daemon.h"
 #include "common/base/ids.h"
+#include "common/base/version.h"
 #include "common/rpc/client/master_link.h"
 #include "common/web/site.h"
 #include "worker/web_files.h"
 
 enum line {
+    LINE_READS,
     LINE_CACHE,
     LINE_UFS,
     LINE_WRITTEN,
@@ -21,10 +23,12 @@ enum line {
 };
 
 static const struct web_line lines[LINES] = {
-    [LINE_CACHE] = {"Sent from the cache", "bytes", true},
-    [LINE_UFS] = {"Read from UFS", "bytes", true},
-    [LINE_WRITTEN] = {"Written", "bytes", true},
-    [LINE_BLOCKS] = {"Blocks read", "", true},
+    /* Local clients read cache files directly: the worker sees their opens, not their bytes. */
+    [LINE_READS] = {"File reads, local and remote", "", true},
+    [LINE_CACHE] = {"Sent to remote clients", "bytes", true},
+    [LINE_UFS] = {"Read from the UFS", "bytes", true},
+    [LINE_WRITTEN] = {"Received from remote clients", "bytes", true},
+    [LINE_BLOCKS] = {"Blocks read remotely", "", true},
     [LINE_USED] = {"Cache used", "percent", false},
     [LINE_HITS] = {"Recent cache hits (sampled)", "percent", false},
     [LINE_EXPECTED] = {"Cache hits expected", "percent", false},
@@ -53,6 +57,14 @@ static struct store_usage usage_of(const struct worker *worker)
     return all;
 }
 
+static void add_reads(void *context, const char *name, enum metric_kind kind, double value)
+{
+    (void)kind;
+    if (strcmp(name, "Worker.CacheHits") == 0 || strcmp(name, "Worker.CacheMisses") == 0) {
+        *(double *)context += value;
+    }
+}
+
 static void read_lines(void *context, double *values)
 {
     const struct worker_web *web = context;
@@ -61,6 +73,7 @@ static void read_lines(void *context, double *values)
     struct store_usage usage = usage_of(worker);
     struct reuse_hits hits = store_hits(worker->store);
 
+    metrics_for_each_kept(add_reads, &values[LINE_READS]);
     values[LINE_HITS] = 100 * hits.found;
     values[LINE_EXPECTED] = 100 * hits.expected;
     values[LINE_CACHE] = (double)metric_value(metrics->bytes_read_cache);
@@ -177,16 +190,17 @@ static int serve_overview(void *context, const struct web_request *request,
     (void)request;
     return web_reply(
         answer,
-        json_pack("{s:b, s:o, s:o, s:I, s:I, s:{s:o, s:o, s:I, s:o}, s:o, s:o, s:s, s:s, s:I, s:o}",
-                  "debug", 0, "capacityBytes", web_size((int64_t)usage.capacity_bytes), "usedBytes",
-                  web_size((int64_t)usage.used_bytes), "capacity", (json_int_t)usage.capacity_bytes,
-                  "used", (json_int_t)usage.used_bytes, "workerInfo", "workerAddress",
-                  address_text(worker), "startTime", web_date(worker->conf, web->start_ms),
-                  "startTimeMs", (json_int_t)web->start_ms, "uptime",
-                  web_duration(now_ms - web->start_ms), "usageOnTiers", tiers_list(worker),
-                  "storageDirs", dirs_list(worker), "version", ALLUXD_VERSION, "revision",
-                  daemon_revision(), "cachedFiles", (json_int_t)store_file_count(worker->store),
-                  "blockCount", json_sprintf("%zu", store_block_count(worker->store))));
+        json_pack(
+            "{s:b, s:o, s:o, s:I, s:I, s:{s:o, s:o, s:I, s:o}, s:o, s:o, s:s, s:s, s:s, s:I, s:o}",
+            "debug", 0, "capacityBytes", web_size((int64_t)usage.capacity_bytes), "usedBytes",
+            web_size((int64_t)usage.used_bytes), "capacity", (json_int_t)usage.capacity_bytes,
+            "used", (json_int_t)usage.used_bytes, "workerInfo", "workerAddress",
+            address_text(worker), "startTime", web_date(worker->conf, web->start_ms), "startTimeMs",
+            (json_int_t)web->start_ms, "uptime", web_duration(now_ms - web->start_ms),
+            "usageOnTiers", tiers_list(worker), "storageDirs", dirs_list(worker), "version",
+            ALLUXD_VERSION, "release", version_release(), "revision", daemon_revision(),
+            "cachedFiles", (json_int_t)store_file_count(worker->store), "blockCount",
+            json_sprintf("%zu", store_block_count(worker->store))));
 }
 
 static int serve_metrics(void *context, const struct web_request *request,

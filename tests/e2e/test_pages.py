@@ -2,12 +2,14 @@
 
 import os
 import shutil
+import socket
 import subprocess
 
 import pytest
 
 from browser import Browser
-from conftest import free_ports, wait_until, web_json
+from conftest import free_ports, master_metric, wait_until, web_json
+from mounts import mounted, needs_fuse
 
 
 def test_the_web_ui_shows_a_reachable_ufs_that_rejects_writes(make_node):
@@ -59,6 +61,32 @@ def test_browse_sums_a_directory_in_bounded_steps(node):
     assert (usage()["sizeBytes"], usage()["unlisted"]) == (103, True)
 
 
+@needs_fuse
+def test_the_clients_page_lists_mounts_and_their_load(node):
+    def clients(program):
+        return [each for each in web_json(node.web_port, "master/webui_clients")["clients"]
+                if each["program"] == program]
+
+    (node.ufs / "file").write_bytes(b"x" * 1000)
+    with mounted(node, properties=["alluxio.user.metrics.heartbeat.interval=1s"]) as mount:
+        wait_until(lambda: [each["mountPoint"] for each in clients("alluxio-fuse")] == [str(mount.point)],
+                   "the idle mount is listed")
+        # Long polls, heartbeats and the page's own requests are no file operations.
+        operations, calls = (master_metric(node, name) for name in ("FileOperations", "TotalRpcs_count"))
+        web_json(node.web_port, "master/webui_jobs")
+        wait_until(lambda: master_metric(node, "TotalRpcs_count") > calls + 2, "the mount polls")
+        assert master_metric(node, "FileOperations") == operations > 0
+
+        (mount.point / "file").read_bytes()
+        wait_until(lambda: clients("alluxio-fuse")[0]["bytesRead"] >= 1000, "the read is reported")
+        listed, = clients("alluxio-fuse")
+        assert listed.items() >= {"host": socket.gethostname(), "pid": str(mount.daemon.pid),
+                                  "user": node.ufs.owner(), "exited": False}.items()
+        assert listed["requests"] > 0 and f" {listed['version']}," in node.alluxio("--version").stdout
+    node.alluxio("fs", "-Dalluxio.user.short.circuit.enabled=false", "cat", "/file")
+    assert [(each["bytesRead"], each["exited"]) for each in clients("alluxio")] == [(1000, True)]
+
+
 def test_the_log_level_is_served_on_the_job_service_ports(make_node):
     ports = dict(zip(("master", "worker"), free_ports(2)))
     make_node({f"alluxio.job.{role}.web.port": port for role, port in ports.items()}).start()
@@ -91,7 +119,8 @@ def test_a_browser_shows_each_page(make_node):
         for port, address, first, pages in (
                 (node.web_port, "browse?path=/folder", "greeting",
                  {"overview": "Read from the cache", "browse?path=/folder/greeting": "good morning", "workers": "127.0.0.1",
-                  "data": "greeting", "mounts": str(node.ufs), "jobs": "Jobs", "masters": "leader", **common}),
+                  "data": "greeting", "mounts": str(node.ufs), "jobs": "Jobs",
+                  "clients": "connected", "masters": "leader", **common}),
                 (node.worker_web_port, "config", "alluxio.worker.hostname",
                  {"overview": str(node.ram), "files": "/folder/greeting", **common})):
             browser.open(f"http://127.0.0.1:{port}/{address}", RECORD_ERRORS)  # Alluxio's URL

@@ -309,6 +309,11 @@ enum alx_code fs_begin(struct alx_fs *fs, struct deadline *deadline, struct alx_
 
 /* --- Calls --- */
 
+void alx_fs_announce_mount(struct alx_fs *fs, const char *point)
+{
+    io_metrics_set_mount_point(fs->io_metrics, point);
+}
+
 void alx_fs_set_links(struct alx_fs *fs, enum alx_links links)
 {
     atomic_store(&fs->links, (int)links);
@@ -397,6 +402,7 @@ enum alx_code fs_call(struct alx_fs *fs, const char *path, ProtobufCMessage *mes
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "%s: out of memory", path);
     }
     fs_mark_request(fs, message);
+    io_metrics_add(fs->io_metrics, IO_MASTER_REQUESTS, 1);
     code = master_call(fs->master, &deadline, path, message, reply_type, arena, out_reply, err);
     if (code != ALX_OK) {
         arena_free(arena);

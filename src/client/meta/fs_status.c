@@ -471,6 +471,7 @@ static enum alx_code list_stream(struct listing *listing, struct list_request *l
         struct rpc_stream *stream = NULL;
         uint64_t visited = listing->visited;
 
+        io_metrics_add(listing->fs->io_metrics, IO_MASTER_REQUESTS, 1);
         code = master_stream(listing->fs->master, &deadline, FS_SERVICE "ListStatus", &stream, err);
         if (code != ALX_OK) {
             break;

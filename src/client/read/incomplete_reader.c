@@ -63,7 +63,7 @@ enum alx_code incomplete_reader_read(const struct incomplete_reader *incomplete_
         return alx_from_errno(err, errno, "a file that is being written");
     }
     *out_bytes = (size_t)got;
-    io_metrics_add_read(incomplete_reader->fs->io_metrics, (uint64_t)got);
+    io_metrics_add(incomplete_reader->fs->io_metrics, IO_READ_LOCAL, (uint64_t)got);
     return ALX_OK;
 }
 

@@ -201,7 +201,7 @@ static enum alx_code read_fd(const struct local_reader *reader, int fd, uint8_t 
         io_read_all(fd, data, length_bytes, offset_bytes, reader->status->path, err);
 
     if (code == ALX_OK) {
-        io_metrics_add_read(reader->fs->io_metrics, length_bytes);
+        io_metrics_add(reader->fs->io_metrics, IO_READ_LOCAL, length_bytes);
     }
     return code;
 }

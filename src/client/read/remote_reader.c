@@ -307,6 +307,7 @@ enum alx_code remote_reader_read(struct remote_reader *reader, const struct dead
         if (code != ALX_OK) {
             return code;
         }
+        io_metrics_add(reader->fs->io_metrics, IO_READ_REMOTE, piece.length_bytes);
         data = piece.data + piece.length_bytes;
         offset_bytes += piece.length_bytes;
         length_bytes -= piece.length_bytes;

@@ -1,84 +1,151 @@
 #include "client/workers/io_metrics.h"
 
+#include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
 
 #include "alluxio/metric_master.pb-c.h"
 #include "common/base/clock.h"
 #include "common/base/cond.h"
 #include "common/base/log.h"
+#include "common/base/version.h"
 #include "common/metrics/metrics.h"
 
 #define HEARTBEAT_PATH "/alluxio.grpc.metric.MetricsMasterClientService/MetricsHeartbeat"
 #define CALL_MS 5000
 #define LAST_CALL_MS 1000
+#define IDLE_CALL_MS 500 /* without bytes to report, so that it barely delays an exit */
 #define RECHECK_MS 10000 /* how often to check for a changed interval */
 #define ARENA_BYTES 65536u
 
-enum { READ, WRITTEN, KINDS };
-
-static const char *const names[KINDS] = {"BytesReadLocal", "BytesWrittenLocal"};
+static const struct {
+    const char *name, *help;
+} counts[IO_COUNTS] = {
+    {"Client.BytesReadLocal", "Bytes read from cache files of this host"},
+    {"Client.BytesWrittenLocal", "Bytes written to cache files of this host"},
+    {"Client.BytesReadRemote", "Bytes read through workers"},
+    {"Client.BytesWrittenRemote", "Bytes sent to workers"},
+    {"Client.MasterRequests", "Requests to the master, without heartbeats and long polls"},
+};
 
 struct io_metrics {
     const struct conf *conf;
     struct master_link *master;
-    _Atomic uint64_t bytes[KINDS];
-    uint64_t reported[KINDS];      /* used by the thread, then by io_metrics_free() */
-    struct metric *metrics[KINDS]; /* process-wide counters of the same */
+    int64_t start_ms; /* wall time */
+    _Atomic uint64_t amounts[IO_COUNTS];
+    struct metric *metrics[IO_COUNTS]; /* process-wide counters of the same */
+    /* Used by the thread, then by io_metrics_free(). */
+    uint64_t reported[IO_COUNTS];
+    bool listed; /* the master received the last report */
     pthread_t thread;
-    pthread_mutex_t lock;
+    pthread_mutex_t lock; /* protects the rest */
     pthread_cond_t wake;
-    bool stopping;
+    bool stopping, due;
+    char mount_point[256];
 };
 
-static void send_metrics(struct io_metrics *io_metrics, int64_t deadline_ms)
+/* Append a metric to @client, in @storage. */
+static Alluxio__Grpc__Metric *append_metric(Alluxio__Grpc__Metric__ClientMetrics *client,
+                                            Alluxio__Grpc__Metric *storage, const char *name,
+                                            Alluxio__Grpc__MetricType type, double value)
 {
+    Alluxio__Grpc__Metric *metric = &storage[client->n_metrics];
+
+    alluxio__grpc__metric__init(metric);
+    metric->instance = (char *)(uintptr_t) "Client";
+    metric->name = (char *)(uintptr_t)(name + strlen("Client."));
+    metric->metrictype = type;
+    metric->has_value = true;
+    metric->value = value;
+    client->metrics[client->n_metrics++] = metric;
+    return metric;
+}
+
+/* The tags that describe this process. */
+#define TAGS 5u
+struct identity {
+    char host[256], pid[16], mount_point[256];
+    Alluxio__Grpc__Metric__TagsEntry tags[TAGS], *list[TAGS];
+};
+
+static void add_identity(struct io_metrics *io_metrics, struct identity *own,
+                         Alluxio__Grpc__Metric *info)
+{
+    const char *const texts[TAGS][2] = {{"host", own->host},
+                                        {"program", program_invocation_short_name},
+                                        {"pid", own->pid},
+                                        {"version", version_release()},
+                                        {"mountPoint", own->mount_point}};
+
+    (void)gethostname(own->host, sizeof(own->host) - 1); /* stays empty on failure */
+    (void)snprintf(own->pid, sizeof(own->pid), "%d", (int)getpid());
+    (void)pthread_mutex_lock(&io_metrics->lock);
+    memcpy(own->mount_point, io_metrics->mount_point, sizeof(own->mount_point));
+    (void)pthread_mutex_unlock(&io_metrics->lock);
+    for (unsigned i = 0; i < TAGS; i++) {
+        alluxio__grpc__metric__tags_entry__init(&own->tags[i]);
+        own->tags[i].key = (char *)(uintptr_t)texts[i][0];
+        own->tags[i].value = (char *)(uintptr_t)texts[i][1];
+        own->list[i] = &own->tags[i];
+    }
+    info->tags = own->list;
+    info->n_tags = TAGS;
+}
+
+static void send_metrics(struct io_metrics *io_metrics, bool last)
+{
+    const Alluxio__Grpc__MetricType gauge = ALLUXIO__GRPC__METRIC_TYPE__GAUGE;
     Alluxio__Grpc__Metric__MetricsHeartbeatPRequest request =
         ALLUXIO__GRPC__METRIC__METRICS_HEARTBEAT_PREQUEST__INIT;
     Alluxio__Grpc__Metric__MetricsHeartbeatPOptions options =
         ALLUXIO__GRPC__METRIC__METRICS_HEARTBEAT_POPTIONS__INIT;
     Alluxio__Grpc__Metric__ClientMetrics client = ALLUXIO__GRPC__METRIC__CLIENT_METRICS__INIT;
     Alluxio__Grpc__Metric__ClientMetrics *clients[] = {&client};
-    Alluxio__Grpc__Metric metrics[KINDS], *list[KINDS];
-    uint64_t now[KINDS];
+    Alluxio__Grpc__Metric metrics[IO_COUNTS + 2], *list[IO_COUNTS + 2];
+    struct identity identity = {0};
+    uint64_t now[IO_COUNTS];
+    bool has_bytes = false;
     struct arena *arena;
     struct deadline deadline;
     struct alx_error error;
-    enum alx_code code;
 
-    for (unsigned i = 0; i < KINDS; i++) {
-        now[i] = atomic_load(&io_metrics->bytes[i]);
-        if (now[i] == io_metrics->reported[i]) {
-            continue;
+    client.metrics = list;
+    for (unsigned i = 0; i < IO_COUNTS; i++) {
+        now[i] = atomic_load(&io_metrics->amounts[i]);
+        if (now[i] != io_metrics->reported[i]) {
+            (void)append_metric(&client, metrics, counts[i].name,
+                                ALLUXIO__GRPC__METRIC_TYPE__COUNTER,
+                                (double)(now[i] - io_metrics->reported[i]));
+            has_bytes |= i != IO_MASTER_REQUESTS;
         }
-        alluxio__grpc__metric__init(&metrics[i]);
-        metrics[i].instance = (char *)(uintptr_t) "Client";
-        metrics[i].name = (char *)(uintptr_t)names[i];
-        metrics[i].metrictype = ALLUXIO__GRPC__METRIC_TYPE__COUNTER;
-        metrics[i].has_value = true;
-        metrics[i].value = (double)(now[i] - io_metrics->reported[i]);
-        list[client.n_metrics++] = &metrics[i];
     }
-    arena = client.n_metrics == 0 ? NULL : arena_new(ARENA_BYTES);
+    /* A short command that moved no data exits without a report. */
+    arena = last && !has_bytes && !io_metrics->listed ? NULL : arena_new(ARENA_BYTES);
     if (arena == NULL) {
         return;
     }
+    add_identity(
+        io_metrics, &identity,
+        append_metric(&client, metrics, "Client.Info", gauge, (double)io_metrics->start_ms));
+    if (last) {
+        (void)append_metric(&client, metrics, "Client.Exited", gauge, 1);
+    }
     client.source = (char *)(uintptr_t)conf_string(io_metrics->conf, CONF_ALLUXIO_USER_APP_ID);
-    client.metrics = list;
     options.clientmetrics = clients;
     options.n_clientmetrics = 1;
     request.options = &options;
-    deadline_start(&deadline, deadline_ms, NULL);
-    code = master_call(io_metrics->master, &deadline, HEARTBEAT_PATH, &request.base, NULL, arena,
-                       NULL, &error);
+    deadline_start(&deadline, !has_bytes ? IDLE_CALL_MS : last ? LAST_CALL_MS : CALL_MS, NULL);
+    io_metrics->listed = master_call(io_metrics->master, &deadline, HEARTBEAT_PATH, &request.base,
+                                     NULL, arena, NULL, &error) == ALX_OK;
     arena_free(arena);
-    if (code != ALX_OK) {
+    if (io_metrics->listed) {
+        memcpy(io_metrics->reported, now, sizeof(now));
+    } else {
         LOG_DEBUG("event=metrics_not_sent error=\"%s\" action=retry", log_text(error.message));
-        return;
-    }
-    for (unsigned i = 0; i < KINDS; i++) {
-        io_metrics->reported[i] = now[i];
     }
 }
 
@@ -99,13 +166,15 @@ static void *run_reporter(void *arg)
     while (!io_metrics->stopping) {
         uint64_t every_ms = interval_ms(io_metrics); /* it may change while this waits */
 
-        (void)cond_wait_ms(&io_metrics->wake, &io_metrics->lock,
-                           every_ms < RECHECK_MS ? every_ms : RECHECK_MS);
-        if (!io_metrics->stopping &&
-            clock_elapsed(clock_mono_ms(clock_real()), reported_ms) >= interval_ms(io_metrics)) {
+        if (!io_metrics->due &&
+            clock_elapsed(clock_mono_ms(clock_real()), reported_ms) < every_ms) {
+            (void)cond_wait_ms(&io_metrics->wake, &io_metrics->lock,
+                               every_ms < RECHECK_MS ? every_ms : RECHECK_MS);
+        } else {
+            io_metrics->due = false;
             reported_ms = clock_mono_ms(clock_real());
             (void)pthread_mutex_unlock(&io_metrics->lock);
-            send_metrics(io_metrics, CALL_MS);
+            send_metrics(io_metrics, false);
             (void)pthread_mutex_lock(&io_metrics->lock);
         }
     }
@@ -126,10 +195,10 @@ struct io_metrics *io_metrics_new(const struct conf *conf, struct master_link *m
     }
     io_metrics->conf = conf;
     io_metrics->master = master;
-    io_metrics->metrics[READ] =
-        metric_counter("Client.BytesReadLocal", "Bytes read from cache files of this host");
-    io_metrics->metrics[WRITTEN] =
-        metric_counter("Client.BytesWrittenLocal", "Bytes written to cache files of this host");
+    io_metrics->start_ms = clock_wall_ms(clock_real());
+    for (unsigned i = 0; i < IO_COUNTS; i++) {
+        io_metrics->metrics[i] = metric_counter(counts[i].name, counts[i].help);
+    }
     (void)pthread_mutex_init(&io_metrics->lock, NULL);
     (void)pthread_cond_init(&io_metrics->wake, NULL);
     if (pthread_create(&io_metrics->thread, NULL, run_reporter, io_metrics) != 0) {
@@ -149,26 +218,27 @@ void io_metrics_free(struct io_metrics *io_metrics)
     (void)pthread_cond_signal(&io_metrics->wake);
     (void)pthread_mutex_unlock(&io_metrics->lock);
     (void)pthread_join(io_metrics->thread, NULL);
-    send_metrics(io_metrics, LAST_CALL_MS);
+    send_metrics(io_metrics, true);
     (void)pthread_cond_destroy(&io_metrics->wake);
     (void)pthread_mutex_destroy(&io_metrics->lock);
     free(io_metrics);
 }
 
-static void add_bytes(struct io_metrics *io_metrics, unsigned kind, uint64_t bytes)
+void io_metrics_add(struct io_metrics *io_metrics, enum io_count kind, uint64_t amount)
 {
     if (io_metrics != NULL) {
-        atomic_fetch_add_explicit(&io_metrics->bytes[kind], bytes, memory_order_relaxed);
-        metric_add(io_metrics->metrics[kind], (int64_t)bytes);
+        atomic_fetch_add_explicit(&io_metrics->amounts[kind], amount, memory_order_relaxed);
+        metric_add(io_metrics->metrics[kind], (int64_t)amount);
     }
 }
 
-void io_metrics_add_read(struct io_metrics *io_metrics, uint64_t bytes)
+void io_metrics_set_mount_point(struct io_metrics *io_metrics, const char *point)
 {
-    add_bytes(io_metrics, READ, bytes);
-}
-
-void io_metrics_add_written(struct io_metrics *io_metrics, uint64_t bytes)
-{
-    add_bytes(io_metrics, WRITTEN, bytes);
+    if (io_metrics != NULL) {
+        (void)pthread_mutex_lock(&io_metrics->lock);
+        (void)snprintf(io_metrics->mount_point, sizeof(io_metrics->mount_point), "%s", point);
+        io_metrics->due = true;
+        (void)pthread_cond_signal(&io_metrics->wake);
+        (void)pthread_mutex_unlock(&io_metrics->lock);
+    }
 }

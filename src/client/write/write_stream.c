@@ -322,6 +322,7 @@ enum alx_code write_stream_send(struct write_stream *stream, const void *data, s
     for (size_t at = 0, bytes; at < length_bytes && code == ALX_OK; at += bytes) {
         bytes = length_bytes - at < PIECE_BYTES ? length_bytes - at : PIECE_BYTES;
         code = send_piece(stream, (const uint8_t *)data + at, bytes, err);
+        io_metrics_add(stream->fs->io_metrics, IO_WRITTEN_REMOTE, code == ALX_OK ? bytes : 0);
     }
     return code;
 }

@@ -306,7 +306,8 @@ static enum alx_code commit_handle(struct writer *writer, uint64_t length_bytes,
         code = commit_once(writer, length_bytes, out_place, err);
     }
     if (code == ALX_OK) {
-        io_metrics_add_written(writer->fs->io_metrics, length_bytes - writer->old.length_bytes);
+        io_metrics_add(writer->fs->io_metrics, IO_WRITTEN_LOCAL,
+                       length_bytes - writer->old.length_bytes);
     }
     return code;
 }

@@ -22,3 +22,8 @@ bool protocol_is_mismatch(const struct alx_error *err)
 {
     return err->code == ALX_FAILED_PRECONDITION && err->posix == PROTOCOL_MISMATCH_ERRNO;
 }
+
+const char *version_release(void)
+{
+    return ALLUXD_RELEASE;
+}

@@ -22,5 +22,7 @@ bool protocol_is_mismatch(const struct alx_error *err);
 /* Print Alluxd's version, the commit @revision unless it is "", PROTOCOL_VERSION, and the
  * compatible Alluxio version, as one line on standard output. */
 void version_print(const char *program, const char *revision);
+/* Return Alluxd's own version, such as "0.1.0". */
+const char *version_release(void);
 
 #endif

@@ -354,6 +354,7 @@ void fs_call_start(struct master *master, struct rpc_call *rpc, const struct fs_
         return;
     }
     fs_count(method->operations, 1);
+    fs_count(method->audited != NULL ? FS_FILE_OPERATIONS : FS_NO_METRIC, 1);
     const struct group_list *groups = groups_cached(master->groups, rpc_call_user(rpc));
     if (groups != NULL) {
         with_groups(call, groups);

@@ -7,6 +7,7 @@
 
 /* X(name, name of the metric, help) */
 #define FS_METRIC_MAP(X)                                                                           \
+    X(FILE_OPERATIONS, "Master.FileOperations", "Calls that read or change files for a user")      \
     X(COMPLETE_FILE_OPS, "Master.CompleteFileOps", "completeFile calls")                           \
     X(CREATE_DIRECTORY_OPS, "Master.CreateDirectoryOps", "createDirectory calls")                  \
     X(CREATE_FILE_OPS, "Master.CreateFileOps", "createFile calls")                                 \

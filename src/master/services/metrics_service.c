@@ -3,10 +3,10 @@
 #include <stdio.h>
 
 #include "alluxio/metric_master.pb-c.h"
-#include "common/base/messages.h"
 #include "common/metrics/metrics.h"
 #include "master/services/services.h"
 #include "master/upkeep/call_job.h"
+#include "master/upkeep/clients.h"
 #include "master/upkeep/cluster_metrics.h"
 
 #define PATH(method) "/alluxio.grpc.metric.MetricsMasterClientService/" method
@@ -18,11 +18,11 @@ static void reply_empty(struct rpc_call *call)
 
 static void metrics_heartbeat(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
+    const struct master *master = service;
     struct alx_error err;
     const Alluxio__Grpc__Metric__MetricsHeartbeatPRequest *wire = (const void *)rpc_call_unpack(
         call, &alluxio__grpc__metric__metrics_heartbeat_prequest__descriptor, request, &err);
 
-    (void)service;
     if (wire == NULL) {
         rpc_call_fail(call, &err);
         return;
@@ -30,7 +30,7 @@ static void metrics_heartbeat(void *service, struct rpc_call *call, struct rpc_b
     for (size_t i = 0; wire->options != NULL && i < wire->options->n_clientmetrics; i++) {
         const Alluxio__Grpc__Metric__ClientMetrics *client = wire->options->clientmetrics[i];
 
-        cluster_metrics_client_seen(text_or_empty(client->source));
+        clients_record(master->clock, rpc_call_user(call), rpc_call_peer(call), client);
         cluster_metrics_add("Client", client->metrics, client->n_metrics);
     }
     reply_empty(call);

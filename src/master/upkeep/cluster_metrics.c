@@ -10,17 +10,14 @@
 #include <string.h>
 #include <strings.h>
 
-#include "common/base/map.h"
 #include "common/base/messages.h"
 #include "common/metrics/metrics.h"
+#include "master/upkeep/clients.h"
 
 #define NAME_BYTES 96u
 #define TAG_BYTES_MAX 512u
-#define TAGGED_MAX 2048u   /* distinct names; metrics are never removed */
-#define CLIENTS_MAX 65536u /* tracked at a time */
-#define SOURCE_BYTES_MAX 255u
-#define CLIENT_SILENT_MS 60000u /* clients report every 10 s */
-#define COUNT_MAX 1e15          /* larger increments are implausible */
+#define TAGGED_MAX 2048u /* distinct names; metrics are never removed */
+#define COUNT_MAX 1e15   /* larger increments are implausible */
 #define POLICY_NAME "CachePolicyPerPath"
 #define TAGGED_HELP "Sum over all workers, for one tag"
 
@@ -67,11 +64,6 @@ static struct sum {
 };
 #define SUM_COUNT (sizeof(sums) / sizeof(sums[0]))
 
-struct client {
-    uint64_t seen_ms;
-    char source[]; /* NUL-terminated */
-};
-
 /* The share of a sum for one tag value. */
 struct tagged {
     char *name;                    /* owned; the metric's full name */
@@ -80,8 +72,7 @@ struct tagged {
 };
 
 static struct {
-    pthread_mutex_t lock; /* protects @clients and @tagged */
-    struct map clients;
+    pthread_mutex_t lock; /* protects @tagged */
     struct tagged tagged[TAGGED_MAX];
     size_t tagged_count;
     const struct clock *clock;
@@ -101,43 +92,10 @@ static int64_t read_throughput(void *context)
     return minutes == 0 ? total : total / (int64_t)minutes;
 }
 
-/* The caller holds the lock. */
-static void forget_silent_clients(void)
-{
-    uint64_t now = clock_mono_ms(cluster.clock);
-    struct map_slot slot;
-    size_t cursor = 0;
-    struct client *silent[64];
-    size_t count;
-
-    do {
-        count = 0;
-        cursor = 0;
-        while (count < sizeof(silent) / sizeof(silent[0]) &&
-               map_next(&cluster.clients, &cursor, &slot)) {
-            struct client *client = slot.value;
-
-            if (now - client->seen_ms > CLIENT_SILENT_MS) {
-                silent[count++] = client;
-            }
-        }
-        for (size_t i = 0; i < count; i++) {
-            (void)map_remove_text(&cluster.clients, silent[i]->source, strlen(silent[i]->source));
-            free(silent[i]);
-        }
-    } while (count > 0);
-}
-
 static int64_t read_clients(void *context)
 {
-    int64_t count;
-
     (void)context;
-    pthread_mutex_lock(&cluster.lock);
-    forget_silent_clients();
-    count = (int64_t)cluster.clients.count;
-    pthread_mutex_unlock(&cluster.lock);
-    return count;
+    return (int64_t)clients_count(cluster.clock);
 }
 
 static int64_t total_of(const char *name)
@@ -281,7 +239,6 @@ static void add_to_tag(const struct sum *sum, const Alluxio__Grpc__Metric__TagsE
     pthread_mutex_lock(&cluster.lock);
     tagged = tagged_get(name);
     pthread_mutex_unlock(&cluster.lock);
-    /* Register outside the lock: rendering the metrics takes it to count the clients. */
     metric = tagged != NULL ? metric_counter(name, TAGGED_HELP) : NULL;
     if (metric != NULL && value > 0) {
         metric_add(metric, value);
@@ -359,33 +316,4 @@ void cluster_metrics_add(const char *instance, Alluxio__Grpc__Metric *const *met
             }
         }
     }
-}
-
-void cluster_metrics_client_seen(const char *source)
-{
-    size_t bytes = strlen(source);
-    struct client *client;
-
-    if (bytes == 0 || bytes > SOURCE_BYTES_MAX) {
-        return;
-    }
-    pthread_mutex_lock(&cluster.lock);
-    client = map_get_text(&cluster.clients, source, bytes);
-    if (client == NULL && cluster.clients.count >= CLIENTS_MAX) {
-        forget_silent_clients();
-    }
-    if (client == NULL && cluster.clients.count < CLIENTS_MAX) {
-        client = malloc(sizeof(*client) + bytes + 1);
-        if (client != NULL) {
-            memcpy(client->source, source, bytes + 1);
-            if (!map_put_text(&cluster.clients, client->source, bytes, client)) {
-                free(client);
-                client = NULL;
-            }
-        }
-    }
-    if (client != NULL) {
-        client->seen_ms = clock_mono_ms(cluster.clock);
-    }
-    pthread_mutex_unlock(&cluster.lock);
 }

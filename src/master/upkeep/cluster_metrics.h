@@ -19,8 +19,6 @@ void cluster_metrics_init(const struct clock *clock);
 /* Add a peer's report. @instance ("Worker", "Client") is the default for metrics without one.
  * Unknown counters and invalid values are ignored. */
 void cluster_metrics_add(const char *instance, Alluxio__Grpc__Metric *const *metrics, size_t count);
-/* Record a client's report. @source is its application ID. */
-void cluster_metrics_client_seen(const char *source);
 
 /* Return the fraction of reads that were cache hits, or 0 before any read. This is the total of the
  * rows of `fsadmin report cache`. */

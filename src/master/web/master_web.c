@@ -12,13 +12,13 @@
 #define REPORTS_MS                                                                                 \
     30000u /* three client reports at the default alluxio.user.metrics.heartbeat.interval */
 
-enum line { LINE_READ, LINE_MISSED, LINE_WRITTEN, LINE_RPCS, LINE_HITS, LINE_USED, LINES };
+enum line { LINE_READ, LINE_MISSED, LINE_WRITTEN, LINE_OPERATIONS, LINE_HITS, LINE_USED, LINES };
 
 static const struct web_line lines[LINES] = {
     [LINE_READ] = {"Read from the cache", "bytes", true, REPORTS_MS},
     [LINE_MISSED] = {"Read from the UFS", "bytes", true, REPORTS_MS},
     [LINE_WRITTEN] = {"Written", "bytes", true, REPORTS_MS},
-    [LINE_RPCS] = {"File operations", "", true},
+    [LINE_OPERATIONS] = {"File operations", "", true},
     [LINE_HITS] = {"Cache hit rate", "percent", false},
     [LINE_USED] = {"Cache used", "percent", false},
 };
@@ -29,15 +29,11 @@ static void read_counter(void *context, const char *name, enum metric_kind kind,
         const char *name;
         enum line line;
     } parts[] = {
-        {"Cluster.BytesReadLocal", LINE_READ},
-        {"Cluster.BytesReadDomain", LINE_READ},
-        {"Cluster.BytesReadRemote", LINE_READ},
-        {"Cluster.BytesReadDirect", LINE_READ},
-        {"Cluster.BytesReadUfsAll", LINE_MISSED},
-        {"Cluster.BytesWrittenLocal", LINE_WRITTEN},
-        {"Cluster.BytesWrittenDomain", LINE_WRITTEN},
-        {"Cluster.BytesWrittenRemote", LINE_WRITTEN},
-        {"Master.TotalRpcs", LINE_RPCS},
+        {"Cluster.BytesReadLocal", LINE_READ},        {"Cluster.BytesReadDomain", LINE_READ},
+        {"Cluster.BytesReadRemote", LINE_READ},       {"Cluster.BytesReadDirect", LINE_READ},
+        {"Cluster.BytesReadUfsAll", LINE_MISSED},     {"Cluster.BytesWrittenLocal", LINE_WRITTEN},
+        {"Cluster.BytesWrittenDomain", LINE_WRITTEN}, {"Cluster.BytesWrittenRemote", LINE_WRITTEN},
+        {"Master.FileOperations", LINE_OPERATIONS},
     };
     double *values = context;
 
@@ -94,6 +90,7 @@ static enum alx_code start_server(struct master_web *web, struct alx_error *err)
         {"/api/v1/master/webui_data", web_data, web},
         {"/api/v1/master/webui_jobs", web_jobs, web},
         {"/api/v1/master/webui_workers", web_workers, web},
+        {"/api/v1/master/webui_clients", web_clients, web},
         {"/api/v1/master/webui_masters", web_masters, web},
         {"/api/v1/master/webui_mounttable", web_mount_table, web},
         {"/api/v1/master/webui_metrics", web_shown_metrics, web},

@@ -1,5 +1,5 @@
-/* Masters, workers, tiers and mounts. Replies have Alluxio's field names and formatted values, plus
- * the raw numbers that Alluxd's pages use. */
+/* Masters, workers, clients, tiers and mounts. Replies have Alluxio's field names and formatted
+ * values, plus the raw numbers that Alluxd's pages use. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,9 +7,11 @@
 
 #include "common/base/daemon.h"
 #include "common/base/messages.h"
+#include "common/base/version.h"
 #include "common/conf/secret.h"
 #include "master/persist/persist.h"
 #include "master/ufs/ufs_survey.h"
+#include "master/upkeep/clients.h"
 #include "master/upkeep/cluster_metrics.h"
 #include "master/upkeep/master_metrics.h"
 #include "master/web/web_internal.h"
@@ -43,7 +45,7 @@ static const char *phase_name(enum journal_phase phase)
     static const char *const names[] = {
         [JOURNAL_LOADING] = "starting", [JOURNAL_FOLLOWER] = "standby",
         [JOURNAL_LEADER] = "leader",    [JOURNAL_FAILED] = "failed",
-        [JOURNAL_FOREIGN] = "gave way", [JOURNAL_CLOSED] = "stopped"};
+        [JOURNAL_FOREIGN] = "foreign",  [JOURNAL_CLOSED] = "stopped"};
 
     return names[phase];
 }
@@ -210,6 +212,43 @@ int web_workers(void *context, const struct web_request *request, struct web_res
     return web_reply(answer, json_pack("{s:b, s:o, s:o}", "debug", 0, "normalNodeInfos",
                                        workers_json(web->master, false, true), "failedNodeInfos",
                                        workers_json(web->master, true, true)));
+}
+
+/* --- Clients --- */
+
+static json_t *client_json(const struct client_info *client, uint64_t now_ms)
+{
+    const double *totals = client->totals, *rates = client->rates;
+
+    return json_pack(
+        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:I, s:I, s:b, s:f, s:f, s:f, s:f, s:f, s:f}", "appId",
+        web_text(client->app_id), "user", web_text(client->user), "host", web_text(client->host),
+        "program", web_text(client->program), "pid", web_text(client->pid), "version",
+        web_text(client->version), "mountPoint", web_text(client->mount_point), "startTimeMs",
+        (json_int_t)client->start_ms, "lastContactSec",
+        (json_int_t)(clock_elapsed(now_ms, client->seen_ms) / 1000), "exited", (int)client->exited,
+        "requests", totals[CLIENT_REQUESTS], "bytesRead", totals[CLIENT_READ_BYTES], "bytesWritten",
+        totals[CLIENT_WRITTEN_BYTES], "requestsPerSec", rates[CLIENT_REQUESTS], "bytesReadPerSec",
+        rates[CLIENT_READ_BYTES], "bytesWrittenPerSec", rates[CLIENT_WRITTEN_BYTES]);
+}
+
+int web_clients(void *context, const struct web_request *request, struct web_response *answer)
+{
+    const struct master_web *web = context;
+    uint64_t now_ms = clock_mono_ms(web->master->clock);
+    size_t count;
+    struct client_info *all = clients_list(web->master->clock, &count);
+    json_t *clients = all != NULL ? json_array() : NULL;
+    struct journal_status status;
+
+    (void)request;
+    for (size_t i = 0; i < count; i++) {
+        (void)json_array_append_new(clients, client_json(&all[i], now_ms));
+    }
+    free(all);
+    (void)web_journal(web, &status);
+    return web_reply(answer,
+                     json_pack("{s:o, s:s}", "clients", clients, "masterRole", web_role(&status)));
 }
 
 /* --- Tiers --- */
@@ -572,6 +611,7 @@ int web_overview(void *context, const struct web_request *request, struct web_re
     add_journal(overview, &status);
     add_space(overview, master);
     (void)json_object_set_new(overview, "startTimeMs", json_integer((json_int_t)master->start_ms));
+    (void)json_object_set_new(overview, "release", json_string(version_release()));
     if (web_count(request, "configCheck", 1) != 0) {
         web_add_conf_check(overview, web->master);
     }

@@ -38,6 +38,7 @@ int web_init(void *context, const struct web_request *request, struct web_respon
 int web_overview(void *context, const struct web_request *request, struct web_response *answer);
 int web_masters(void *context, const struct web_request *request, struct web_response *answer);
 int web_workers(void *context, const struct web_request *request, struct web_response *answer);
+int web_clients(void *context, const struct web_request *request, struct web_response *answer);
 int web_mount_table(void *context, const struct web_request *request, struct web_response *answer);
 int web_shown_metrics(void *context, const struct web_request *request,
                       struct web_response *answer);

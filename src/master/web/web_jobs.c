@@ -29,11 +29,12 @@ static json_t *job_json(const struct conf *conf, const Alluxd__Jobs__Job *job)
                   "startTime", web_date(conf, progress->start_ms));
 
     (void)json_object_update_new(
-        shown, json_pack("{s:I, s:I, s:I, s:I, s:I, s:I}", "startTimeMs",
-                         (json_int_t)progress->start_ms, "files", (json_int_t)progress->files,
-                         "filesTotal", (json_int_t)progress->files_total, "filesFailed",
-                         (json_int_t)progress->files_failed, "bytes", (json_int_t)progress->bytes,
-                         "bytesTotal", (json_int_t)progress->bytes_total));
+        shown,
+        json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "runTimeMs", (json_int_t)progress->run_ms,
+                  "startTimeMs", (json_int_t)progress->start_ms, "files",
+                  (json_int_t)progress->files, "filesTotal", (json_int_t)progress->files_total,
+                  "filesFailed", (json_int_t)progress->files_failed, "bytes",
+                  (json_int_t)progress->bytes, "bytesTotal", (json_int_t)progress->bytes_total));
     return shown;
 }
 

@@ -74,6 +74,7 @@ function bytes(count) {
 }
 const number = (count) => Number(count).toLocaleString("en-US", {maximumFractionDigits: count < 10 ? 1 : 0});
 
+const version = (data) => `Alluxd ${data.release}, compatible with Alluxio ${data.version}`;
 const usedOf = ({used, total}) => `${bytes(used)} of ${bytes(total)}`;
 
 // Format a time as ISO 8601 in the browser's zone: "2026-12-26T14:40:22+01:00".
@@ -94,6 +95,7 @@ function ago(seconds) {
 }
 function lasting(ms) {
     const minutes = Math.floor(ms / 60000);
+    if (minutes < 2) return `${Math.max(0, Math.round(ms / 1000))} s`;
     if (minutes < 60) return `${minutes} min`;
     return minutes < 2880 ? `${Math.floor(minutes / 60)} h ${minutes % 60} min` : `${Math.floor(minutes / 1440)} days`;
 }
@@ -199,8 +201,9 @@ const browseTo = (urlPath, more) => `#/browse?path=${urlPath}${more || ""}`;
 
 // --- Pages ---
 
-const masterTable = (masters) => table(["Master", "Role", "State", ">Lag"], masters.map((one) => h("tr", null,
-    h("td", {class: "name"}, shown(one.address), one.self && h("span", {class: "faint"}, " (this master)")),
+const masterTable = (masters) => table(["RPC address", "?Raft address", "Role", "State", ">Lag"], masters.map((one) => h("tr", null,
+    h("td", {class: "name"}, shown(one.clientAddress) || "unknown", one.self && h("span", {class: "faint"}, " (this master)")),
+    h("td", {class: "optional"}, shown(one.address)),
     h("td", null, one.leader ? h("strong", null, "leader") : one.voter ? "standby" : "joining"),
     h("td", null, !one.known ? h("span", {class: "faint"}, "Unknown (see the leader)")
         : one.reachable ? h("span", {class: "good"}, "Up") : h("span", {class: "bad"}, "Unreachable")),
@@ -217,7 +220,10 @@ const isRunning = (job) => job.state === "RUNNING" || job.state === "VERIFYING";
 function jobTable(jobs, empty) {
     const outOf = (done, total, text) => text(done) + (total > 0 ? ` of ${text(total)}` : "");
     // Use the larger ratio: cached files add no bytes, and a large file counts only when done.
-    const percent = (one) => Math.min(100, Math.round(100 * Math.max(one.files / one.filesTotal, one.bytes / one.bytesTotal || 0)));
+    const share = (one) => Math.min(1, Math.max(one.files / one.filesTotal, one.bytes / one.bytesTotal || 0));
+    const percent = (one) => Math.round(100 * share(one));
+    const left = (one) => isRunning(one) && one.filesTotal > 0 && share(one) > 0 && share(one) < 1
+        && h("div", {class: "faint small"}, `about ${lasting(one.runTimeMs * (1 / share(one) - 1))} left`);
     const row = (one) => h("tr", null,
         h("td", {class: "name"}, `${one.kind} `, one.path.startsWith("/") ? h("a", {href: browseTo(one.urlPath)}, shown(one.path)) : one.path,
             one.target && ` to ${shown(one.target)}`, h("div", {class: "faint small"}, `job ${one.id}`)),
@@ -226,9 +232,11 @@ function jobTable(jobs, empty) {
         h("td", null, isRunning(one) && one.filesTotal > 0 && meter(percent(one), `Job ${one.id} progress`),
             h("span", {class: "small faint"}, `${outOf(one.files, one.filesTotal, number)} files, ${outOf(one.bytes, one.bytesTotal, bytes)}`),
             one.filesFailed > 0 && h("div", {class: "small bad"}, `${number(one.filesFailed)} failed`)),
+        h("td", {class: "number"}, one.runTimeMs > 0 && `${bytes(one.bytes * 1000 / one.runTimeMs)}/s`),
+        h("td", {class: "plain"}, lasting(one.runTimeMs), left(one)),
         h("td", {class: "optional"}, shown(one.user)),
         h("td", {class: "optional plain"}, date(one.startTimeMs)));
-    return table(["Job", "State", "Progress", "?User", "?Started"], jobs.map(row), empty);
+    return table(["Job", "State", "Progress", ">Average rate", "Duration", "?User", "?Started"], jobs.map(row), empty);
 }
 
 // The last reply of webui_jobs. The Overview does not wait for it: without a leader it takes
@@ -262,8 +270,8 @@ const masterPages = {
             view: [
                 h("h1", null, "Overview"),
                 h("div", {class: "cards"},
-                    card("Cache", h("div", {class: "figure"}, bytes(data.usedBytes), h("small", null, ` of ${bytes(data.capacityBytes)}`)),
-                        meter(used, "Cache used"), h("span", {class: "faint small"}, `${used} % used`)),
+                    card("Cache", h("div", {class: "figure"}, bytes(data.usedBytes)),
+                        meter(used, "Cache used"), h("span", {class: "faint small"}, `${used} % of ${bytes(data.capacityBytes)} used`)),
                     hitRateCard(figures.cacheHits, figures.cacheHits + figures.cacheMisses),
                     card("Workers", h("a", {class: "figure", href: "#/workers"}, number(Number(data.liveWorkerNodes) - data.silentWorkerNodes), h("small", null, " up")),
                         h("div", {class: data.lostWorkerNodes + data.silentWorkerNodes > 0 ? "bad" : "faint small"},
@@ -273,13 +281,13 @@ const masterPages = {
                         h("div", {class: "faint small"}, `${number(data.uniqueBlockCount)} blocks cached`)),
                     card("This master", h("div", {class: data.phase === "failed" ? "figure bad" : "figure"}, data.phase),
                         data.phase === "standby" && data.leaderId && h("div", null, "The leader is ", leaderLink(data.leaderId)),
-                        h("div", {class: "faint small"}, `uptime ${lasting(data.uptimeMs)}, version ${data.version}`))),
+                        h("div", {class: "faint small"}, `uptime ${lasting(data.uptimeMs)}`))),
                 h("div", {class: "cards charts"}, ["Read from the cache", "Read from the UFS", "File operations"]
                     .map((name) => byName[name] && chart(byName[name]))),
                 runningJobs(),
                 data.storageTierInfos.length > 0 && wide(h("h2", null, "Tiers"), data.storageTierInfos.map(tier)),
                 wide(h("h2", null, "Masters"), masterTable(data.masters)),
-                wide(facts([["Address", shown(data.masterNodeAddress)], ["Started", date(data.startTimeMs)],
+                wide(facts([["RPC address", shown(data.masterNodeAddress)], ["Version", version(data)], ["Started", date(data.startTimeMs)],
                     ["Cluster", data.clusterId], data.diskBytes.total >= 0
                     && ["Root UFS", `${usedOf(data.diskBytes)} used`]])),
             ],
@@ -321,7 +329,7 @@ const masterPages = {
         const isSilent = (one) => one.silent;
         const row = (one, lost) => h("tr", {class: lost ? "lost" : null},
             h("td", {class: "name"}, h("a", {href: `http://${hostForUrl(one.host)}:${one.webPort}/`}, shown(one.host)),
-                h("div", {class: "faint small"}, `port ${one.address.rpcPort}`)),
+                h("div", {class: "faint small"}, `RPC port ${one.address.rpcPort}`)),
             h("td", null, lost ? h("span", {class: "bad"}, "Lost") : isSilent(one)
                 ? h("span", {class: "bad"}, "Unresponsive") : h("span", {class: "good"}, "Up")),
             h("td", {class: "optional plain"}, ago(one.lastContactSec)),
@@ -341,9 +349,44 @@ const masterPages = {
                 h("h1", null, "Workers"),
                 tools("workers", "Filter by host",
                     `${number(running.length)} up, ${number(silent.length)} unresponsive, ${number(data.failedNodeInfos.length)} lost`),
-                wide(table(["Host", "State", "?Last heartbeat", "Cache", "?Tiers", "?Uptime", "?Version"], rows, "No workers found."),
+                wide(table(["Host", "State", "?Last heartbeat", "Cache", "?Tiers", "?Uptime", "?Alluxio version"], rows, "No workers found."),
                     pager("workers", "", offset, limit, found.length)),
             ],
+        };
+    },
+
+    async clients(at) {
+        const limit = 50, rates = ["requestsPerSec", "bytesReadPerSec", "bytesWrittenPerSec"];
+        const data = await fetchApi("webui_clients");
+        const running = data.clients.filter((one) => !one.exited);
+        // The busiest first: by the largest share of any of the cluster's rates.
+        const sums = rates.map((rate) => running.reduce((sum, one) => sum + one[rate], 0));
+        const share = (one) => one.exited ? -1 : Math.max(...rates.map((rate, i) => one[rate] / sums[i] || 0));
+        const label = (one) => [one.host, one.user, one.mountPoint, one.program, one.pid, one.appId].join(" ");
+        const found = data.clients.filter((one) => label(one).includes(filter.clients || ""))
+            .sort((a, b) => share(b) - share(a) || a.startTimeMs - b.startTimeMs);
+        const offset = Number(at.raw.offset || 0) < found.length ? Number(at.raw.offset || 0) : 0;
+        const note = (text) => h("div", {class: "faint small"}, text);
+        const load = (one, name, text) => h("td", {class: "number"},
+            one.exited ? "-" : `${text(one[name + "PerSec"])}/s`, note(`${text(one[name])} in total`));
+        const row = (one) => h("tr", null,
+            h("td", {class: "name"}, shown(one.host), note(one.exited ? "exited" : `heartbeat ${ago(one.lastContactSec)}`)),
+            h("td", {class: "name"}, one.mountPoint ? `FUSE mount ${shown(one.mountPoint)}` : shown(one.program || one.appId),
+                one.pid && note(`pid ${shown(one.pid)}`)),
+            h("td", null, shown(one.user)),
+            load(one, "requests", number), load(one, "bytesRead", bytes), load(one, "bytesWritten", bytes),
+            h("td", {class: "optional"}, shown(one.version)), h("td", {class: "optional plain"}, date(one.startTimeMs)));
+        return {
+            view: [
+                h("h1", null, "Clients"),
+                tools("clients", "Filter by host, user, mount point or program",
+                    `${number(running.length)} connected, of which FUSE mounts: ${number(running.filter((one) => one.mountPoint).length)}`),
+                wide(table(["Host", "Client", "User", ">Master requests", ">Read", ">Written", "?Version", "?Started"],
+                    found.slice(offset, offset + limit).map(row),
+                    data.masterRole === "PRIMARY" ? "No clients found." : "Clients report to the leader. See its page."),
+                pager("clients", "", offset, limit, found.length)),
+            ],
+            slow: data.clients.length > 500,
         };
     },
 
@@ -414,9 +457,10 @@ const workerPages = {
                     card("Cache", h("div", {class: "figure"}, bytes(data.used), h("small", null, ` of ${bytes(data.capacity)}`)),
                         meter(used, "Cache used"), h("span", {class: "faint small"}, `${used} % used`)),
                     card("Cached files", h("a", {class: "figure", href: "#/files"}, number(data.cachedFiles))),
-                    card("This worker", facts([["Address", shown(data.workerInfo.workerAddress)],
-                        ["Started", date(data.workerInfo.startTimeMs)], ["Version", data.version]]))),
+                    card("This worker", facts([["RPC address", shown(data.workerInfo.workerAddress)],
+                        ["Started", date(data.workerInfo.startTimeMs)], ["Version", version(data)]]))),
                 h("div", {class: "cards charts"}, figures.timeSeriesMetrics.slice(0, 3).map(chart)),
+                h("p", {class: "faint small"}, "Clients on this host read the cache files directly. The master's Clients page shows their throughput."),
                 wide(h("h2", null, "Tiers"), data.usageOnTiers.map(tier)),
                 wide(h("h2", null, "Storage directories"), table(["Directory", "Tier", ">Size", "State"],
                     data.storageDirs.map((dir) => h("tr", {class: dir.lost ? "lost" : null}, h("td", {class: "name"}, shown(dir.dirPath)),
@@ -497,7 +541,7 @@ const commonPages = {
 };
 
 const titles = {
-    overview: "Overview", browse: "Browse", data: "Cached files", files: "Files", workers: "Workers", mounts: "UFS mounts",
+    overview: "Overview", browse: "Browse", data: "Cached files", files: "Files", workers: "Workers", clients: "Clients", mounts: "UFS mounts",
     jobs: "Jobs", masters: "Masters", metrics: "Metrics", configuration: "Configuration", logs: "Log",
 };
 const pages = () => role === "master" ? {...masterPages, ...commonPages} : {...workerPages, ...commonPages};
@@ -591,7 +635,7 @@ function usageCells(one) {
         [
             sum.sizeBytes > 0 && h("span", {class: all ? "chip good" : "chip"},
                 all ? "cached" : `${percent} % cached`),
-            partial && note("partial", sum.next ? "Only the first entries were counted."
+            partial && note("partly counted", sum.next ? "Only the first entries were counted."
                 : "Some directories are unreadable, or were never listed from the UFS."),
             sum.next && h("button", {
                 class: "chip", disabled: sum.counting, onclick: () => countAll(one.urlPath, sum),
@@ -715,7 +759,7 @@ async function start() {
         setTimeout(start, 2000);
         return;
     }
-    draw($("where"), `${role} ${shown(settings.address)}`);
+    draw($("where"), `${role} ${shown(settings.address).replace(/:(\d+)$/, ", RPC port $1")}`);
     addEventListener("hashchange", () => refresh(true));
     document.addEventListener("visibilitychange", () => document.hidden || refresh());
     refresh(true);
