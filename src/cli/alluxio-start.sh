@@ -64,6 +64,7 @@ esac
 
 get() { "$bin/alluxio" getConf "${conf[@]}" "${overrides[@]}" "$1"; }
 
+# Only this call shows the warnings about the site file. Errors go to standard output.
 logs=$(get alluxio.logs.dir) || fail "$logs"
 mkdir -p "$logs" || fail "the log directory $logs (alluxio.logs.dir, ALLUXIO_LOGS_DIR) cannot be made"
 
@@ -85,7 +86,8 @@ start() { # master|worker
     local name=$1 pid host port offset out=$logs/$1.out
     local pid_file=$logs/$1.pid more=()
     [ "$name" = master ] && more=("${backup[@]}")
-    host=$(get "alluxio.$name.bind.host") && port=$(get "alluxio.$name.rpc.port") || fail "$port"
+    host=$(get "alluxio.$name.bind.host" 2>/dev/null) || fail "$host"
+    port=$(get "alluxio.$name.rpc.port" 2>/dev/null) || fail "$port"
     case $host in '' | 0.0.0.0) host=127.0.0.1 ;; esac
     if [ -e "$pid_file" ] && pid=$(cat "$pid_file") && running "$pid" "$name"; then
         [ -n "$no_stop" ] && { echo "The $name is running already (pid $pid)."; return; }

@@ -661,7 +661,7 @@ int main(int argc, char **argv)
     } else if (argv[1][0] == '/' || strncmp(argv[1], "alluxio:", 8) == 0) {
         result = fstab_main(&command, argc, argv);
     } else {
-        (void)fprintf(stderr, "alluxio-fuse: %s is unknown\n", argv[1]);
+        (void)fprintf(stderr, "alluxio-fuse: unknown command or option %s\n", argv[1]);
         result = print_usage();
     }
     free(command.conf_args.overrides);

@@ -80,6 +80,42 @@ static enum alx_code check_hostname(const struct conf *conf, struct alx_error *e
                     CONF_ALLUXIO_MASTER_HOSTNAME, host, gai_strerror(result));
 }
 
+/* Return true if alluxio.master.hostname names this host: only local addresses can be bound. */
+static bool is_master_host(const struct conf *conf)
+{
+    struct addrinfo *found = NULL;
+    bool local = false;
+
+    if (getaddrinfo(conf_string(conf, CONF_ALLUXIO_MASTER_HOSTNAME), NULL, NULL, &found) != 0) {
+        return false;
+    }
+    for (const struct addrinfo *at = found; at != NULL && !local; at = at->ai_next) {
+        int fd = socket(at->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+        if (fd >= 0) {
+            local = bind(fd, at->ai_addr, at->ai_addrlen) == 0;
+            (void)close(fd); /* nothing was sent */
+        }
+    }
+    freeaddrinfo(found);
+    return local;
+}
+
+/* Check that a local root UFS exists. The master creates the default one, and a remote one could
+ * take minutes to check. */
+static enum alx_code check_root_ufs(const struct conf *conf, struct alx_error *err)
+{
+    const char *key = CONF_ALLUXIO_MASTER_MOUNT_TABLE_ROOT_UFS, *uri = conf_string(conf, key);
+    struct ufs *ufs = NULL;
+
+    if (conf_is_set(conf, key) && strcmp(ufs_type_of_uri(uri), "local") == 0 &&
+        is_master_host(conf) && ufs_open(uri, NULL, 0, &ufs, err) != ALX_OK) {
+        return alx_wrap(err, "%s=%.200s", key, uri);
+    }
+    ufs_close(ufs);
+    return ALX_OK;
+}
+
 /* Validate the configuration. The same file may be used on worker and client hosts, so this host
  * need not be one of the masters. */
 static int validate(const struct conf *conf)
@@ -87,7 +123,7 @@ static int validate(const struct conf *conf)
     struct alx_error err;
 
     if (check_hostname(conf, &err) == ALX_OK && master_check_conf(conf, &err) == ALX_OK) {
-        return EXIT_SUCCESS;
+        return check_root_ufs(conf, &err) == ALX_OK ? EXIT_SUCCESS : print_failure(&err);
     }
     if (err.code != ALX_NOT_FOUND || conf_is_set(conf, CONF_ALLUXIO_MASTER_HOSTNAME)) {
         return print_failure(&err);

@@ -108,6 +108,43 @@ static int serve(struct conf *conf)
     return atomic_load(&run_state.gave_up) ? EXIT_FAILURE : EXIT_SUCCESS;
 }
 
+/* Return true if a worker evidently runs on this host: the configuration names it or describes a
+ * single node, or a worker has used its first storage directory. */
+static bool is_worker_host(const struct conf *conf)
+{
+    const char *master = conf_string(conf, CONF_ALLUXIO_MASTER_HOSTNAME);
+    size_t count;
+    const char *const *dirs =
+        conf_list(conf, CONF_ALLUXIO_WORKER_TIEREDSTORE_LEVEL0_DIRS_PATH, &count);
+    char data[PATH_MAX];
+
+    (void)snprintf(data, sizeof(data), "%s/%s", dirs[0],
+                   conf_string(conf, CONF_ALLUXIO_WORKER_DATA_FOLDER));
+    return conf_is_set(conf, CONF_ALLUXIO_WORKER_HOSTNAME) || strcmp(master, "localhost") == 0 ||
+           strcmp(master, "127.0.0.1") == 0 || access(data, F_OK) == 0;
+}
+
+/* Validate the configuration. Hosts with smaller disks and no worker may use the same file. */
+static int validate_conf(const struct conf *conf)
+{
+    int64_t levels = conf_int(conf, CONF_ALLUXIO_WORKER_TIEREDSTORE_LEVELS);
+    uint64_t quotas[TIER_DIRS_MAX];
+    struct alx_error err;
+
+    if (worker_check_conf(conf, &err) != ALX_OK) {
+        return print_failure(&err);
+    }
+    for (unsigned level = 0; level < levels; level++) {
+        if (tier_read_quotas(conf, level, quotas, &err) != ALX_OK) {
+            if (is_worker_host(conf)) {
+                return print_failure(&err);
+            }
+            printf("No worker can run on this host: %s\n", err.message);
+        }
+    }
+    return EXIT_SUCCESS;
+}
+
 int main(int argc, char **argv)
 {
     struct conf_args args = {0};
@@ -137,7 +174,7 @@ int main(int argc, char **argv)
         } else if (strcmp(argv[i], "--validate-conf") == 0) {
             validate = true;
         } else {
-            (void)fprintf(stderr, "alluxio-worker: %s is unknown\n%s", argv[i], usage);
+            (void)fprintf(stderr, "alluxio-worker: unknown option %s\n%s", argv[i], usage);
             free(args.overrides);
             return EXIT_FAILURE;
         }
@@ -147,7 +184,7 @@ int main(int argc, char **argv)
         conf_load(&args, &conf, &err) != ALX_OK) {
         result = print_failure(&err);
     } else if (validate) {
-        result = worker_check_conf(conf, &err) == ALX_OK ? EXIT_SUCCESS : print_failure(&err);
+        result = validate_conf(conf);
     } else if (!format) {
         ufs_set_site(conf);
         metrics_watch_pools();

@@ -219,6 +219,34 @@ def test_a_valid_configuration_need_not_name_the_hosts_of_workers(make_node):
     assert verdict == "Configuration is valid."
 
 
+def test_validate_conf_checks_the_root_ufs_only_on_a_master_host(make_node):
+    node = make_node()
+    node.ufs.rmdir()
+    assert f"alluxio.master.mount.table.root.ufs={node.ufs}" in error_line(validate(node))
+    node.properties["alluxio.master.hostname"] = "192.0.2.1"
+    node.write_conf()
+    assert validate(node).stdout == "Configuration is valid.\n"
+
+
+def test_validate_conf_fails_for_a_large_quota_only_on_a_worker_host(make_node):
+    node = make_node({"alluxio.worker.ramdisk.size": "900PB"})
+    assert f"900.00PB is more than the file system of {node.ram} has" in error_line(validate(node))
+    del node.properties["alluxio.worker.hostname"]
+    node.properties["alluxio.master.hostname"] = "192.0.2.1"
+    node.write_conf()
+    note, verdict = validate(node).stdout.splitlines()
+    assert note.startswith("No worker can run on this host: ") and verdict == "Configuration is valid."
+    (node.ram / "alluxioworker").mkdir()
+    assert "900.00PB" in error_line(validate(node))
+
+
+@pytest.mark.parametrize("option, hint", [
+    ("readonly", "did you mean ro?"), ("alow_other", "did you mean allow_other?"),
+    ("attr_timout=1", "did you mean attr_timeout?"), ("attr_timeout", "needs a value")])
+def test_a_wrong_mount_option_gets_a_hint(make_node, option, hint):
+    assert refused(make_node(), "alluxio-fuse", "mount", "-o", option, "/nosuch").endswith(hint)
+
+
 def test_ports_in_use(make_node):
     node = make_node()
     node.format_master()

@@ -174,7 +174,7 @@ def test_quoted_commands_and_options_exist(run_on_host):
 def test_site_file_examples_are_valid(run_on_host):
     examples = [block for page in PAGES for _, block in blocks(page.read_text(), "properties")]
     assert examples
-    status, output = run_on_host("".join(
+    status, output = run_on_host("mkdir -p /srv/data\n" + "".join(
         f"echo {shlex.quote(example)} | tee alluxio-site.properties\n"
         "ALLUXIO_MASTER_HOSTNAME=m1 $ALLUXD_BIN/alluxio -C . validateConf || exit\n"
         for example in examples))

@@ -81,6 +81,11 @@ def test_zombie_does_not_count_as_running(node):
     ended.wait()
 
 
+def test_a_misspelt_key_is_reported_once(make_node):
+    done = make_node({"alluxio.worker.rpc.prot": "1"}).run("alluxio-start.sh", "all", check=False)
+    assert done.stderr.count("event=unknown_property") == 1
+
+
 def test_failed_start_is_reported(make_node):
     node = make_node()
     done = node.run("alluxio-start.sh", "all", check=False)  # not formatted

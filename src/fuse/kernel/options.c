@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/nearest.h"
+
 #define SECOND_NS 1000000000ull
 #define TIMEOUT_MAX_S 31536000.0 /* a year */
 
@@ -15,6 +17,40 @@ static const char *const ignored[] = {
 static const char *const kernel_flags[] = {"allow_other", "allow_root", "default_permissions",
                                            "noexec",      "nosuid",     "nodev",
                                            "noatime",     "sync",       "dirsync"};
+
+/* The other options, for suggestions. */
+static const char *const own[] = {
+    "attr_timeout", "entry_timeout", "negative_timeout", "max_idle_threads", "max_readahead",
+    "max_read",     "fsname",        "conf_dir",         "nonempty",         "no_protect",
+    "direct_io",    "kernel_cache",  "passthrough",      "no_passthrough",   "readonly"};
+
+static enum alx_code fail_unknown(const char *option, struct alx_error *err)
+{
+    char name[64];
+    struct nearest nearest;
+
+    (void)snprintf(name, sizeof(name), "%.*s", (int)strcspn(option, "="), option);
+    nearest_begin(&nearest, name);
+    for (size_t i = 0; i < sizeof(own) / sizeof(own[0]); i++) {
+        nearest_try(&nearest, own[i]);
+    }
+    for (size_t i = 0; i < sizeof(kernel_flags) / sizeof(kernel_flags[0]); i++) {
+        nearest_try(&nearest, kernel_flags[i]);
+    }
+    if (nearest.found != NULL && strcmp(nearest.found, "readonly") == 0) {
+        nearest.found = "ro"; /* `fs mount` calls it --readonly */
+    }
+    if (nearest.found == NULL) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT,
+                        "mount option %s is not known: see alluxio-fuse -h", option);
+    }
+    if (strcmp(nearest.found, name) == 0) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "mount option %s %s", name,
+                        option[strlen(name)] == '=' ? "takes no value" : "needs a value");
+    }
+    return alx_fail(err, ALX_INVALID_ARGUMENT, "mount option %s is not known: did you mean %s?",
+                    option, nearest.found);
+}
 
 static bool is_in(const char *const *list, size_t count, const char *text)
 {
@@ -111,7 +147,7 @@ static enum alx_code parse_value(struct mount_options *out, struct seen *seen, c
     if (strncmp(name, "x-", 2) == 0 || strcmp(name, "comment") == 0) {
         return ALX_OK; /* meant for other readers of fstab */
     }
-    return alx_fail(err, ALX_INVALID_ARGUMENT, "mount option %s is not known", option);
+    return fail_unknown(option, err);
 }
 
 static enum alx_code parse_option(struct mount_options *out, struct seen *seen, char *option,
@@ -154,7 +190,7 @@ static enum alx_code parse_option(struct mount_options *out, struct seen *seen, 
         return ALX_OK;
     }
     if (equals == NULL || (size_t)(equals - option) >= sizeof(name)) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "mount option %s is not known", option);
+        return fail_unknown(option, err);
     }
     memcpy(name, option, (size_t)(equals - option));
     name[equals - option] = '\0';

@@ -638,7 +638,7 @@ static enum alx_code choose_worker(struct persist_attempt *attempt, unsigned ear
 
     return worker == NULL
                ? alx_fail(&attempt->error, ALX_UNAVAILABLE,
-                          "not all of its %u blocks are on live workers", attempt->block_count)
+                          "data is missing: no live worker has some of its blocks")
                : worker_channels_take(attempt->workers, worker, &attempt->worker, &attempt->error);
 }
 

@@ -18,6 +18,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "common/base/format.h"
 #include "common/base/ids.h"
 #include "common/base/log.h"
 #include "common/base/random.h"
@@ -329,15 +330,16 @@ static enum alx_code lock_dir(struct tier_dir *dir, struct alx_error *err)
 static enum alx_code check_quota(unsigned level, const char *root, uint64_t quota_bytes,
                                  uint64_t disk_bytes, struct alx_error *err)
 {
-    char key[KEY_BYTES];
+    char key[KEY_BYTES], quota[32], disk[32];
 
     if (disk_bytes == 0 || quota_bytes <= disk_bytes) {
         return ALX_OK;
     }
-    return alx_fail(err, ALX_INVALID_ARGUMENT,
-                    "%s: %" PRIu64 " bytes are more than the file system of %s has (%" PRIu64
-                    "): lower it, or name another directory",
-                    level_key(key, level, "dirs.quota"), quota_bytes, root, disk_bytes);
+    return alx_fail(
+        err, ALX_INVALID_ARGUMENT,
+        "%s: %s is more than the file system of %s has (%s): lower it, or name another directory",
+        level_key(key, level, "dirs.quota"), format_size((int64_t)quota_bytes, quota), root,
+        format_size((int64_t)disk_bytes, disk));
 }
 
 /* Return the size of the file system that holds or would hold @root, or 0 if unknown. */
