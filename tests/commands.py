@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Check that docs/commands.md lists every command, and that every option in a usage text exists.
+"""Check that docs/commands.md lists every command, and that every option in a usage text exists
+and is explained.
 
 Usage: commands.py ALLUXIO ROOT. Runs the CLI; needs no server."""
 import concurrent.futures
@@ -9,6 +10,7 @@ import subprocess
 import sys
 
 FAMILIES = ("fs", "fsadmin", "job", "raft", "stress")
+OPTION = r"(?<![\w<-])--?[A-Za-z][\w-]*"
 
 
 def run(alluxio, *arguments):
@@ -43,11 +45,17 @@ def documented(page):
 
 
 def unknown_options(alluxio, words, usage):
-    """Yield an error for each option in `usage` that the command rejects. A final invalid option
-    keeps the command from doing anything."""
+    """Yield an error for each option in `usage` that the command rejects or its help does not
+    explain. A final invalid option keeps the command from doing anything."""
     if words.startswith(("stress ", "runUfsIOTest")):
         return  # their usage is generated from their options
-    for option in sorted(set(re.findall(r"(?<![\w<-])--?[A-Za-z][\w-]*", re.sub(r"<[^>]*>", "", usage)))):
+    text = run(alluxio, *words.split(), "--help")
+    if any(len(line) > 100 for line in text.splitlines()):
+        yield f"{words}: the help is wider than 100 columns"
+    explained = re.findall(OPTION, text.partition("\nOptions:")[2].partition("\nExamples:")[0])
+    for option in sorted(set(re.findall(OPTION, re.sub(r"<[^>]*>", "", usage)))):
+        if option not in explained:
+            yield f"{words}: --help does not explain {option}"
         out = run(alluxio, *words.split(), option, "1", "--no-such-option")
         if re.search(rf"(Unrecognized|unknown) option:? {re.escape(option)}(\W|$)", out):
             yield f"{words}: {option} is in the usage, but is rejected: {out}"

@@ -19,6 +19,7 @@
 #define UNAVAILABLE_MS 120000u /* how long to wait for a leader */
 #define RETRY_PAUSE_US 50000u
 #define THREADS_MAX 256
+#define SAME_START_BYTES 4u /* enough to suggest an option */
 
 enum alx_code cli_configure(struct cli *cli, const struct conf_args *args, struct alx_error *err)
 {
@@ -95,6 +96,9 @@ int cli_option(int argc, char **argv, const char *short_options, const struct op
         nearest_begin(&nearest, name);
         for (const struct option *one = long_options; !known && one->name != NULL; one++) {
             nearest_try(&nearest, one->name);
+            if (nearest.found == NULL && strncasecmp(name, one->name, SAME_START_BYTES) == 0) {
+                nearest.found = one->name; /* --replicas for --replication */
+            }
         }
         if (!known && cli_offers_json()) {
             nearest_try(&nearest, "json");
@@ -115,11 +119,13 @@ bool cli_check_arguments(const struct cli *cli, int count, int min, int max)
         return true;
     }
     if (min == max) {
-        printf("Command %s takes %d arguments, not %d\n", name, min, count);
+        printf("Command %s takes %d argument%s, not %d\n", name, min, min == 1 ? "" : "s", count);
     } else if (count < min) {
-        printf("Command %s requires at least %d arguments (%d provided)\n", name, min, count);
+        printf("Command %s requires at least %d argument%s (%d provided)\n", name, min,
+               min == 1 ? "" : "s", count);
     } else {
-        printf("Command %s takes at most %d arguments, not %d\n", name, max, count);
+        printf("Command %s takes at most %d argument%s, not %d\n", name, max, max == 1 ? "" : "s",
+               count);
     }
     printf("Usage: %s\n", cli->command->usage);
     return false;

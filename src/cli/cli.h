@@ -67,6 +67,14 @@ const struct cli_command *cli_find(const struct cli_command *family, const char 
 const struct cli_command *cli_choose(int *argc, char ***argv, int *out_result);
 /* Print help for @command, which is invoked as @path. */
 void cli_print_help(const struct cli_command *command, const char *path);
+/* One explained option of a command, or one example. */
+struct cli_detail {
+    char options[64]; /* "-m, --memory"; "": @text is an example's arguments */
+    const char *text; /* ends with a newline, not with NUL */
+};
+/* Advance *detail, which starts zeroed, through the details of the command @path. Options come
+ * first. Return false at the end. */
+bool cli_next_detail(const char *path, struct cli_detail *detail);
 /* Format the error for an unknown command @word of @family (invoked as @path), with a suggestion.
  * Return @out. */
 #define CLI_UNKNOWN_BYTES 1024u

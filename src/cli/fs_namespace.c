@@ -350,7 +350,9 @@ static int run_set_ttl(struct cli *cli, int argc, char **argv)
         return CLI_FAILED;
     }
     if (conf_parse_ms(argv[optind + 1], &ttl_ms, &err) != ALX_OK || ttl_ms < 0) {
-        printf("%s is not valid time\n", argv[optind + 1]);
+        printf("%s is not valid time\nWrite milliseconds, or a number and ms, s, min, h or d, such "
+               "as 3d.\n",
+               argv[optind + 1]);
         return CLI_FAILED;
     }
     change.attributes.ttl_ms = ttl_ms;

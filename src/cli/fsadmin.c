@@ -559,7 +559,8 @@ const struct cli_command cli_fsadmin_commands[] = {
     {"backup", "backup [<directory>] [--local] [--allow-leader] [--bypass-delegation]",
      "Backs up the namespace to a single file.", cli_backup},
     {"doctor", "doctor [configuration|storage] [--json]",
-     "Reports configuration differences between servers and failed storage directories.",
+     "Reports configuration differences between servers, failed storage directories, and files "
+     "that are lost or fail to persist. Exits with 2 if files are lost.",
      cli_doctor},
     {"updateConf", "updateConf [--unset] <key=value> ...",
      "Permanently changes properties on all running servers and FUSE mounts. --unset takes keys "

@@ -7,6 +7,7 @@
 #include "client/admin/admin.h"
 
 #define HOST_BYTES 256u
+#define FILES_LOST 2 /* exit code, as of `alluxio status` for a degraded cluster */
 
 struct differences {
     char key[1024]; /* the last key printed */
@@ -90,9 +91,8 @@ static void print_files_json(const char *key, uint64_t total, const struct alx_p
                                      "files", list));
 }
 
-static void print_problems_json(void *context, const struct alx_storage_problems *problems)
+static void print_problems_json(const struct alx_storage_problems *problems)
 {
-    (void)context;
     if (problems->root_ufs_error != NULL) {
         cli_write_json(stdout, json_pack("{s:s, s:o}", "category", "ufs", "error",
                                          cli_text_json(problems->root_ufs_error)));
@@ -108,7 +108,11 @@ static void print_problems_json(void *context, const struct alx_storage_problems
 
 static void print_problems(void *context, const struct alx_storage_problems *problems)
 {
-    (void)context;
+    *(bool *)context = problems->lost_total > 0;
+    if (cli_json()) {
+        print_problems_json(problems);
+        return;
+    }
     if (problems->root_ufs_error != NULL) {
         printf("The master cannot write to the root UFS, so new files stay in the cache: %s\n",
                problems->root_ufs_error);
@@ -135,6 +139,7 @@ static void print_problems(void *context, const struct alx_storage_problems *pro
 static int check_storage(struct cli *cli)
 {
     char last[HOST_BYTES] = "";
+    bool has_lost_files = false;
     struct alx_error err;
 
     if (alx_admin_lost_storage(cli->fs, print_lost, last, &err) != ALX_OK) {
@@ -143,11 +148,10 @@ static int check_storage(struct cli *cli)
     if (last[0] == '\0' && !cli_json()) {
         printf("All worker storage paths are in working state.\n");
     }
-    if (alx_admin_storage_problems(cli->fs, cli_json() ? print_problems_json : print_problems, NULL,
-                                   &err) != ALX_OK) {
+    if (alx_admin_storage_problems(cli->fs, print_problems, &has_lost_files, &err) != ALX_OK) {
         return cli_fail(&err);
     }
-    return 0;
+    return has_lost_files ? FILES_LOST : 0;
 }
 
 int cli_doctor(struct cli *cli, int argc, char **argv)

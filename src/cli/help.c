@@ -8,6 +8,7 @@
 #define COLUMNS 100u
 #define USAGE_INDENT 12u /* of a usage's continuation lines; tests/commands.py relies on it */
 #define DESCRIPTION_INDENT 8u
+#define OPTION_INDENT 28u /* of an option's explanation */
 
 #define NAMES(...) ((const char *const[]){__VA_ARGS__, NULL})
 
@@ -79,7 +80,8 @@ static const struct {
      "-h)\n"
      "    $ alluxio fs distributedLoad /data/train     # load a data set into the cache\n"
      "    $ alluxio fs du -s -h /data/train            # how much of it is cached?\n"
-     "    $ alluxio fs free /data/train                # evict it; the UFS keeps the files\n"},
+     "    $ alluxio fs free /data/train                # evict it; the UFS keeps the files\n"
+     "    $ alluxio fs ls --help                       # the options of one command\n"},
     {"alluxio fsadmin", "\n"
                         "Examples:\n"
                         "    $ alluxio fsadmin report capacity    # cache use of each worker\n"
@@ -224,6 +226,34 @@ static void print_family(const struct cli_command *family, const char *path)
     }
 }
 
+static void print_option(const char *options, const char *text)
+{
+    int used = printf("    %s", options);
+    bool fits = used + 2 <= (int)OPTION_INDENT;
+
+    printf("%s%*s", fits ? "" : "\n", (int)OPTION_INDENT - (fits ? used : 0), "");
+    print_wrapped(text, OPTION_INDENT, OPTION_INDENT);
+}
+
+static void print_details(const struct cli_command *command, const char *path)
+{
+    const char *heading = "\nOptions:\n";
+    struct cli_detail detail = {0};
+    bool more = cli_next_detail(path, &detail);
+
+    for (; more && detail.options[0] != '\0'; more = cli_next_detail(path, &detail), heading = "") {
+        printf("%s", heading);
+        print_option(detail.options, detail.text);
+    }
+    if (strstr(command->usage, "[--json]") != NULL) {
+        printf("%s", heading);
+        print_option("--json", "Print one JSON object per line.");
+    }
+    for (heading = "\nExamples:\n"; more; more = cli_next_detail(path, &detail), heading = "") {
+        printf("%s    $ %s %.*s\n", heading, path, (int)strcspn(detail.text, "\n"), detail.text);
+    }
+}
+
 void cli_print_help(const struct cli_command *command, const char *path)
 {
     size_t family_bytes;
@@ -236,4 +266,5 @@ void cli_print_help(const struct cli_command *command, const char *path)
     printf("Usage: %.*s", (int)family_bytes, path);
     print_wrapped(command->usage, strlen("Usage: ") + family_bytes, USAGE_INDENT);
     print_description(command->description, 0);
+    print_details(command, path);
 }

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cli/cli.h"
 #include "client/admin/admin.h"
@@ -57,15 +58,31 @@ static void print_line(void *context, const struct alx_job_info *job)
     printf("%-15" PRId64 " %-10s %-10s\n", job->id, job->name, job->status);
 }
 
+static void print_long_line(void *context, const struct alx_job_info *job)
+{
+    (void)context;
+    printf("%-16" PRId64 "  %-7s  %-9s  %s\n", job->id, job->name, job->status, job->description);
+}
+
 static int run_ls(struct cli *cli, int argc, char **argv)
 {
+    bool is_long = isatty(STDOUT_FILENO); /* scripts get Alluxio's format */
     struct alx_error err;
+    int option;
 
-    if (cli_option(argc, argv, "", NULL) != -1 || !cli_check_arguments(cli, argc - optind, 0, 0) ||
-        cli_fs(cli) == NULL) {
+    while ((option = cli_option(argc, argv, "l", NULL)) == 'l') {
+        is_long = true;
+    }
+    if (option != -1 || !cli_check_arguments(cli, argc - optind, 0, 0) || cli_fs(cli) == NULL) {
         return CLI_FAILED;
     }
-    return alx_job_list(cli->fs, print_line, NULL, &err) == ALX_OK ? 0 : cli_fail(&err);
+    is_long = is_long && !cli_json();
+    if (is_long) {
+        printf("%-16s  %-7s  %-9s  %s\n", "ID", "TYPE", "STATUS", "DESCRIPTION");
+    }
+    return alx_job_list(cli->fs, is_long ? print_long_line : print_line, NULL, &err) == ALX_OK
+               ? 0
+               : cli_fail(&err);
 }
 
 /* Print @err, using Alluxio's wording for NOT_FOUND. */
@@ -170,7 +187,7 @@ const struct cli_command cli_job_commands[] = {
     {"getCmdStatus", "getCmdStatus <jobControlId>",
      "Lists the completed and failed files of a distributed command.", run_command_status},
     {"leader", "leader [--json]", "Prints the host of the master that runs the jobs.", cli_leader},
-    {"ls", "ls [--json]", "Lists running and recently finished jobs.", run_ls},
+    {"ls", "ls [-l] [--json]", "Lists running and recently finished jobs.", run_ls},
     {"stat", "stat [-v] [--json] <id>", "Shows the status of a job.", run_stat},
     {NULL, NULL, NULL, NULL},
 };

@@ -28,6 +28,23 @@ static void print_title(const char *program, int section, const char *what)
     printf(" \\- %s\n", what);
 }
 
+static void print_details(const char *path)
+{
+    struct cli_detail detail = {0};
+    char text[512];
+
+    while (cli_next_detail(path, &detail)) {
+        bool example = detail.options[0] == '\0';
+
+        (void)snprintf(text, sizeof(text), "%s\n%s%s%.*s\n", example ? "Example:" : detail.options,
+                       example ? path : "", example ? " " : "", (int)strcspn(detail.text, "\n"),
+                       detail.text);
+        printf(".RS\n.TP\n");
+        print_text(text);
+        printf(".RE\n");
+    }
+}
+
 static void print_commands(const struct cli_command *family, const char *path)
 {
     struct cli_list list;
@@ -37,6 +54,7 @@ static void print_commands(const struct cli_command *family, const char *path)
         const struct cli_command *command = list.all[i];
         char own[CLI_NAME_BYTES];
 
+        (void)snprintf(own, sizeof(own), "%s %s", path, command->name);
         if (command->commands == NULL) {
             printf(".TP\n.B ");
             print_text(path);
@@ -45,8 +63,8 @@ static void print_commands(const struct cli_command *family, const char *path)
             printf("\n");
             print_text(command->description);
             printf("\n");
+            print_details(own);
         } else if (family != &cli_alluxio) {
-            (void)snprintf(own, sizeof(own), "%s %s", path, command->name);
             print_commands(command, own);
         }
     }

@@ -772,7 +772,10 @@ int cli_raft(struct cli *cli, int argc, char **argv)
     }
     for (int i = 2; i < argc; i++) {
         if (cli_is_help_word(argv[i])) {
-            printf("Usage: alluxio raft %s\n%s\n", command->usage, command->description);
+            char path[CLI_NAME_BYTES];
+
+            (void)snprintf(path, sizeof(path), "alluxio raft %s", command->name);
+            cli_print_help(command, path);
             return RAFT_OK;
         }
     }

@@ -38,6 +38,33 @@ static bool run_on_hosts(void *context, int64_t host_limit, const char *const *a
     return result == 0;
 }
 
+static double get_number(const json_t *object, const char *key)
+{
+    return json_number_value(json_object_get(object, key));
+}
+
+/* Summarize @result on standard error, so that standard output stays JSON. */
+static void print_summary(const struct stress_bench *bench, const json_t *result)
+{
+    const json_t *statistics = json_object_get(result, "statistics");
+    const json_t *percentiles = json_object_get(statistics, "mTimePercentileMs");
+
+    (void)fflush(stdout); /* main() reports errors */
+    if (bench == &stress_master) {
+        (void)fprintf(
+            stderr,
+            "%.0f operations in %.2f s: %.0f operations/s, latency p50 %.2f ms, p99 %.2f ms\n",
+            get_number(statistics, "mNumSuccess"), get_number(result, "durationMs") / 1000,
+            get_number(result, "throughput"), json_number_value(json_array_get(percentiles, 50)),
+            json_number_value(json_array_get(percentiles, 99)));
+    } else if (bench == &stress_tree) {
+        (void)fprintf(stderr, "%.0f files, %.1f MB in %.2f s: %.0f files/s, %.1f MB/s\n",
+                      get_number(result, "files"), get_number(result, "iobytes") / (1 << 20),
+                      get_number(result, "seconds"), get_number(result, "throughput"),
+                      get_number(result, "iombps"));
+    }
+}
+
 static int run_once(struct cli *cli, const struct stress_bench *bench, int argc, char **argv)
 {
     struct stress stress = {
@@ -58,6 +85,8 @@ static int run_once(struct cli *cli, const struct stress_bench *bench, int argc,
     error = is_task ? NULL : stress_error(result);
     if (error != NULL) {
         (void)fprintf(stderr, "The benchmark had errors: %s\n", error);
+    } else if (!is_task) {
+        print_summary(bench, result);
     }
     json_decref(result);
     return error != NULL ? CLI_FAILED : 0;

@@ -289,7 +289,8 @@ def test_attributes(fs, tree):
     assert fs("unpin", "/t/hello.txt") == "File '/t/hello.txt' was successfully unpinned.\n"
     assert fs("setTtl", "--action", "free", "/t/hello.txt", "1d") == (
         "TTL of path '/t/hello.txt' was successfully set to 86400000 milliseconds, with expiry action set to FREE\n")
-    assert fs("setTtl", "/t/hello.txt", "xyz", code=FAILED) == "xyz is not valid time\n"
+    assert fs("setTtl", "/t/hello.txt", "xyz", code=FAILED) == (
+        "xyz is not valid time\nWrite milliseconds, or a number and ms, s, min, h or d, such as 3d.\n")
     assert fs("setReplication", "/t/hello.txt", code=FAILED) == (
         "At least one option of '--max' or '--min' must be specified\n")
 
@@ -397,7 +398,10 @@ def test_limits_of_names(fs, tree):
 def test_arguments(fs):
     for arguments, first in [
             (["cp", "/a"], "Command cp takes 2 arguments, not 1"),
-            (["rm"], "Command rm requires at least 1 arguments (0 provided)"),
+            (["rm"], "Command rm requires at least 1 argument (0 provided)"),
+            (["du"], "Command du takes 1 argument, not 0"),
+            (["distributedLoad", "--replicas=2"],
+             "Failed to parse args for distributedLoad: Unrecognized option: --replicas=2. Did you mean --replication?"),
             (["ls", "-Z", "/"], "Failed to parse args for ls: Unrecognized option: -Z"),
             (["ls", "--nosuch", "/"], "Failed to parse args for ls: Unrecognized option: --nosuch"),
             (["ls", "--sort"], "Failed to parse args for ls: Missing argument for option: --sort"),
@@ -673,6 +677,8 @@ def test_stress_benchmarks(node, fs, tmp_path):
         if "raise --cluster-start-delay" not in out.stderr:
             break
     assert json.loads(out.stdout)["statistics"]["mNumSuccess"] == 20, out.stderr
+    assert re.search(r"^20 operations in [\d.]+ s: \d+ operations/s, latency p50 [\d.]+ ms, p99 [\d.]+ ms\n\Z",
+                     out.stderr, re.M)
     hosts.unlink()
     names = [f"/stress-master-base/files/{host}/fixed/{i}" for host in ("localhost", "127.0.0.1") for i in range(10)]
     listing = fs("ls", "-R", "/stress-master-base")

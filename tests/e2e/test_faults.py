@@ -215,7 +215,7 @@ def test_the_scrubber_finds_flipped_bits_in_the_cache(make_node):
             assert file.read() == data
         path = cache_file_of(node, "/only")
         flip_bit(path, 17)
-        wait_until(lambda: "1 file is LOST" in node.alluxio("fsadmin", "doctor").stdout,
+        wait_until(lambda: "1 file is LOST" in node.alluxio("fsadmin", "doctor", check=False).stdout,
                    "the master reports the file as lost")
         with pytest.raises(OSError):
             (mount.point / "only").read_bytes()

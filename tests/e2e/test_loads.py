@@ -176,6 +176,8 @@ def test_a_load_survives_a_killed_master_and_reports_failed_files(make_node):
 
         number, *shown = node.alluxio("job", "ls").stdout.split()
         assert shown == ["Load", "FAILED"]
+        header, line = node.alluxio("job", "ls", "-l").stdout.splitlines()
+        assert header.split() == ["ID", "TYPE", "STATUS", "DESCRIPTION"] and "FilePath=/t," in line
         job, = web_json(node.web_port, "master/webui_jobs")["jobs"]
         assert job.items() >= {"id": number, "kind": "load", "path": "/t", "state": "FAILED",
                                "filesTotal": FILES + 1, "filesFailed": 1}.items()

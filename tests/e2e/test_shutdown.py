@@ -54,7 +54,10 @@ def unpersisted_files(node):
 
 
 def doctor(node, *arguments):
-    return node.alluxio(*arguments, "fsadmin", "doctor", "storage").stdout
+    done = node.alluxio("-Dalluxio.user.rpc.retry.max.duration=30s", "fsadmin", "doctor", "storage",
+                        *arguments, check=False)
+    assert done.returncode == (2 if re.search(r' LOST: |"lost"', done.stdout) else 0), done
+    return done.stdout
 
 
 def test_a_worker_persists_its_files_before_it_stops(start, tmp_path):
@@ -184,7 +187,7 @@ def test_files_of_a_tier_that_comes_back_empty_are_lost(start, tier, master_rest
     failed = node.alluxio("fs", "cat", "/delayed", check=False)
     assert failed.returncode != 0 and "no worker has it any more" in failed.stdout + failed.stderr
     assert {"/delayed", "/cached", "/private/secret"} <= set(doctor(node).split())
-    problem = json.loads(node.alluxio("fsadmin", "doctor", "storage", "--json").stdout)
+    problem = json.loads(doctor(node, "--json"))
     assert problem["lost"] == len(problem["files"]) == 3
     for output in (doctor(node, "-Dalluxio.security.login.username=alice"),
                  json.dumps(web_json(node.web_port, "master/webui_overview"))):

@@ -6,6 +6,7 @@ import re
 import pytest
 
 from conftest import RETRY, wait_until, web_json
+from masters import PATIENT, Masters
 
 
 def test_status_shows_the_problems_of_the_web_page(make_node):
@@ -53,6 +54,24 @@ def test_status_shows_the_problems_of_the_web_page(make_node):
     wait_until(lambda: "error: All workers are decommissioned" in status().stdout, "it is degraded")
 
 
+def test_status_with_three_masters(make_node):
+    masters = Masters(make_node, properties=PATIENT).start()
+    leader, (first, second) = masters.wait_for_leader(), masters.standbys()
+
+    def wait_for_status(node, code, text):
+        def matches():
+            done = node.alluxio(f"-D{RETRY}=1s", "status", check=False)
+            return done.returncode == code and text in done.stdout
+        wait_until(matches, f"status exits with {code} and prints {text}")
+
+    for node in (leader, first):
+        wait_for_status(node, 0, f"Leader:      {leader.master_address}\n")
+    first.master.kill()
+    wait_for_status(second, 2, " is unreachable.\n")
+    second.master.kill()
+    wait_for_status(leader, 3, "No leading master is reachable")
+
+
 @pytest.mark.parametrize("program", ["alluxio", "alluxio-master", "alluxio-worker", "alluxio-fuse"])
 def test_version_names_alluxd_and_alluxio(make_node, program):
     node = make_node()
@@ -66,6 +85,11 @@ def test_version_names_alluxd_and_alluxio(make_node, program):
 def test_help_fits_100_columns(make_node, command):
     lines = make_node().alluxio(*command.split(), "--help").stdout.splitlines()
     assert lines and [line for line in lines if len(line) > 100] == []
+
+
+def test_a_commands_help_explains_its_options_and_gives_examples(make_node):
+    text = make_node().alluxio("fs", "ls", "--help").stdout
+    assert re.search(r"\nOptions:\n(.*\n)*    -R +List sub.*\n(.*\n)*Examples:\n    \$ alluxio fs ls ", text)
 
 
 def test_help_begins_with_everyday_commands_and_explains_starting(make_node):

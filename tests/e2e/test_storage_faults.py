@@ -150,7 +150,8 @@ def test_a_tier_that_turns_read_only_is_dropped(start_node):
             check(mount.point, 6, MB)
             wait_until(lambda: "event=storage_lost" in node.worker.text(), "the worker logs the lost tier")
             lost = f"{node.ram} (MEM)\n"
-            wait_until(lambda: lost in node.alluxio("fsadmin", "doctor", "storage").stdout, "the master reports the lost tier")
+            wait_until(lambda: lost in node.alluxio("fsadmin", "doctor", "storage", check=False).stdout,
+                       "the master reports the lost tier")
             assert lost in node.alluxio("fsadmin", "report").stdout
         finally:
             # lazy, because the mount may be busy
