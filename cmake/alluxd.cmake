@@ -7,7 +7,7 @@ find_package(Threads REQUIRED)
 set(missing)
 foreach(wanted libuv>=1.44 libcurl>=7.80 libnghttp2>=1.52 libprotobuf-c>=1.4 rocksdb>=7.8
         fuse3>=3.14 liburing>=2.3 jansson>=2.14 expat>=2.4 libmicrohttpd>=0.9.71 openssl>=3.0
-        jemalloc>=5.2 zlib>=1.2.11 liblz4)
+        jemalloc>=5.2 zlib>=1.2.11)
     string(REGEX MATCH "^[^>]+" lib ${wanted})
     pkg_check_modules(${lib} QUIET IMPORTED_TARGET ${wanted})
     if(NOT ${lib}_FOUND)
@@ -41,7 +41,6 @@ if(missing)
     message(FATAL_ERROR "These libraries are missing or too old:\n${missing}"
         "On Debian 12 or 13, run scripts/install-deps.sh build.")
 endif()
-find_library(RAFT_ARCHIVE libraft.a REQUIRED) # see src/master/journal/journal_store.c
 
 set(debug -g)
 if(ALLUXD_SANITIZE)

@@ -19,7 +19,7 @@ fail() {
 
 build=(gcc libc6-dev cmake ninja-build pkgconf ccache git ca-certificates fuse3 curl python3
     protobuf-compiler protobuf-c-compiler libprotobuf-c-dev
-    libuv1-dev libnghttp2-dev libraft-dev librocksdb-dev libfuse3-dev liburing-dev libjansson-dev libexpat1-dev
+    libuv1-dev libnghttp2-dev librocksdb-dev libfuse3-dev liburing-dev libjansson-dev libexpat1-dev
     libmicrohttpd-dev libcurl4-openssl-dev libssl-dev libjemalloc-dev zlib1g-dev)
 ceph=(ceph-mon ceph-osd ceph-mds radosgw ceph-fuse ceph-common libcephfs2 curl)
 test=("${ceph[@]}" libcmocka-dev python3-pytest python3-pytest-xdist python3-pytest-timeout

@@ -249,18 +249,6 @@ def test_a_master_whose_journal_was_deleted_acknowledges_nothing(master_node):
     assert status.returncode != 0 and f"{master_node.work}/journal" in status.stdout
 
 
-def test_a_single_master_starts_with_damaged_vote_files(master_node):
-    node = master_node
-    paths = make_files(node, "a", 5)
-    for _ in range(2):  # each start must begin a term that was not used before
-        node.master.stop()
-        for votes in (node.work / "journal/raft").glob("metadata*"):
-            votes.write_text("?")
-        node.start_master()
-        assert served(node) == paths
-        paths |= make_files(node, f"b{len(paths)}", 5)
-
-
 # --- A full disk ---
 
 

@@ -309,8 +309,10 @@ def cut(log):
 
 
 def forget_votes(log):
-    for votes in log.parent.glob("metadata*"):
-        votes.write_text("?")
+    """Damage the middle of the log's first write, which is a vote."""
+    with open(log, "r+b") as file:
+        file.seek(100)
+        file.write(b"damaged")
 
 
 @pytest.mark.parametrize("damage", [cut, Path.unlink, forget_votes])
@@ -321,7 +323,7 @@ def test_a_master_with_a_damaged_log_rejoins_after_a_format(masters, damage):
     masters.node.alluxio("fs", "mkdir", "/a")
     wait_until(lambda: "journal_joined" in standby.master.text(), "the standby is a voter")
     standby.master.stop()
-    damage(max((standby.work / "journal/raft").glob("0*-0*")))
+    damage(max((standby.work / "journal/raft").glob("*.log")))
     standby.start_master(wait=False)
     assert standby.master.process.wait(DEADLINE_S) == 1
     last = standby.master.text().splitlines()[-1]

@@ -2,7 +2,7 @@
  *
  * As in master/journal/journal_raft.c, a failed write closes the journal, which then reopens from
  * the state on disk. The state machine keeps running meanwhile. A write interrupted by a crash or a
- * disk error survives in part, as it does when real segments are recovered (see test_storage.c). */
+ * disk error survives in part, as it does when the real log is recovered (see test_storage.c). */
 #include "world_internal.h"
 
 #include <stdlib.h>

@@ -1,11 +1,12 @@
-/* The journal on its real storage (libraft's files, the manifests, the identity), with crashes in
+/* The journal on its real storage (RocksDB's files, the manifests, the identity), with crashes in
  * the middle of a write and with disk errors. This verifies what the simulated disk of world.h
  * assumes: wherever a write is torn, every acknowledged change survives, the change in flight is
  * atomic, and the journal keeps working.
  *
- * The functions here intercept libraft's calls to libc and libuv. The n-th operation of one kind
- * either fails or kills the process. The seed determines everything. For SIM_SEEDS and SIM_FIRST,
- * see test_masters.c. */
+ * The functions here intercept calls to libc. The n-th operation of one kind on the log's files
+ * either fails or cuts the power: the process dies, and the unsynced part of the write-ahead log
+ * (WAL) is torn. The seed determines the faults, but not how RocksDB's threads interleave. For
+ * SIM_SEEDS and SIM_FIRST, see test_masters.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,18 +17,15 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <linux/aio_abi.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/syscall.h>
-#include <sys/uio.h>
 #include <sys/wait.h>
 #include <unistd.h>
-#include <uv.h>
 
 #include "common/base/log.h"
 #include "common/base/map.h"
@@ -42,12 +40,13 @@
 /* ---------------------------------------------------------------- the disk */
 
 enum disk_operation {
-    DISK_APPEND,   /* to a segment */
-    DISK_WRITE,    /* term and vote, manifests */
-    DISK_ALLOCATE, /* a segment */
-    DISK_TRUNCATE,
+    DISK_APPEND, /* to the WAL */
+    DISK_COMMIT, /* a sync of the WAL */
+    DISK_WRITE,  /* tables, and RocksDB's own metadata */
+    DISK_SYNC,   /* of those, or of the folder */
+    DISK_ALLOCATE,
     DISK_RENAME,
-    DISK_SYNC,
+    DISK_UNLINK,
     DISK_OPERATIONS,
 };
 
@@ -58,176 +57,147 @@ static struct {
     uint64_t at; /* which operation of that kind, from 1; 0: none */
     enum verdict verdict;
     int error;
-    bool done; /* the operation still reaches the disk; an append always does in part */
-    uint64_t random;
+    bool done; /* the operation still reaches the disk; a write always does in part */
+    _Atomic uint64_t random;
     _Atomic uint64_t counts[DISK_OPERATIONS];
 } fault;
 
-static uint64_t draw(uint64_t finish_operation)
+/* The range of the WAL that is written but not synced. */
+static struct {
+    _Atomic int fd;
+    _Atomic off_t start, end;
+} unsynced;
+
+#define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
+
+static uint64_t draw(uint64_t bound)
 {
     fault.random = hash_u64(fault.random + 0x9e3779b97f4a7c15u);
-    return (fault.random >> 16) % finish_operation;
+    return (fault.random >> 16) % bound;
 }
 
-static enum verdict next_verdict(enum disk_operation operation)
+static enum verdict next_verdict(enum disk_operation operation, const char *path)
 {
-    uint64_t count = atomic_fetch_add(&fault.counts[operation], 1) + 1;
+    if (strstr(path, "/raft") == NULL) {
+        return PROCEED;
+    }
+    return ++fault.counts[operation] == fault.at && operation == fault.operation ? fault.verdict
+                                                                                 : PROCEED;
+}
 
-    return operation == fault.operation && count == fault.at ? fault.verdict : PROCEED;
+/* Get the path of @fd, and return true if it is a WAL. */
+static bool find_path(int fd, char out[PATH_MAX])
+{
+    char link[32];
+    ssize_t bytes;
+
+    (void)snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
+    bytes = readlink(link, out, PATH_MAX - 1);
+    out[bytes < 0 ? 0 : bytes] = '\0';
+    return strstr(out, "/raft/") != NULL && strstr(out, ".log") != NULL;
+}
+
+/* Tear the unsynced range: each sector keeps all of its new data, a prefix of them, or none. */
+static void tear(void)
+{
+    static const char zeros[SECTOR_BYTES];
+
+    for (off_t at = unsynced.start, end = unsynced.end; at < end;) {
+        size_t sector = SECTOR_BYTES - (size_t)at % SECTOR_BYTES;
+        size_t kept = draw(3) == 0 ? 0 : draw(2) == 0 ? sector : draw(sector);
+
+        if (pwrite(unsynced.fd, zeros, sector - kept, at + (off_t)kept) < 0) {
+            abort();
+        }
+        at += (off_t)sector;
+    }
+    unsynced.end = 0;
 }
 
 static void die(void)
 {
     (void)kill(getpid(), SIGKILL);
+    (void)pause();
 }
 
-static void *find_real_function(const char *name)
+static bool is_done(enum verdict verdict)
 {
-    void *function = dlsym(RTLD_NEXT, name);
+    return verdict == PROCEED || fault.done;
+}
 
-    if (function == NULL) {
-        abort();
+/* Apply @verdict after an operation, whether or not it was performed. */
+static int finish_operation(enum verdict verdict, int result)
+{
+    if (verdict == DIE) {
+        die();
     }
-    return function;
+    errno = verdict == FAIL ? fault.error : errno;
+    return verdict == FAIL ? -1 : result;
 }
 
-/* Simulate a torn write: each sector keeps its old data, gets the new data, or gets a prefix of
- * it. */
-static void tear(int fd, const uint8_t *data, size_t bytes, off_t offset)
+/* A write that extends a file leaves a prefix, since the file's size is updated last. */
+ssize_t write(int fd, const void *data, size_t bytes)
 {
-    for (size_t at = 0; at < bytes; at += SECTOR_BYTES) {
-        size_t sector = bytes - at < SECTOR_BYTES ? bytes - at : SECTOR_BYTES;
-        size_t written = draw(3) == 0 ? 0 : draw(2) == 0 ? sector : draw(sector);
+    char path[PATH_MAX];
+    bool wal = find_path(fd, path);
+    enum verdict verdict = next_verdict(wal ? DISK_APPEND : DISK_WRITE, path);
+    ssize_t written = REAL(write)(fd, data, verdict == PROCEED || wal ? bytes : draw(bytes + 1));
 
-        if (pwrite(fd, data + at, written, offset + (off_t)at) != (ssize_t)written) {
-            abort();
+    if (wal && written > 0) {
+        off_t end = lseek(fd, 0, SEEK_CUR);
+
+        unsynced.start = unsynced.end != 0 && unsynced.fd == fd ? unsynced.start : end - written;
+        unsynced.fd = fd;
+        unsynced.end = end;
+    }
+    if (wal && verdict != PROCEED) {
+        tear();
+    }
+    return verdict == PROCEED ? written : finish_operation(verdict, 0);
+}
+
+/* The folder is in memory, so there is nothing to sync. */
+int fdatasync(int fd)
+{
+    char path[PATH_MAX];
+    bool wal = find_path(fd, path);
+    enum verdict verdict = next_verdict(wal ? DISK_COMMIT : DISK_SYNC, path);
+
+    if (wal && unsynced.fd == fd) {
+        if (!is_done(verdict)) {
+            tear();
         }
+        unsynced.end = 0;
     }
+    return finish_operation(verdict, 0);
 }
 
-static void tear_append(const struct iocb *request)
+int fsync(int fd)
 {
-    const struct iovec whole = {.iov_base = (void *)(uintptr_t)request->aio_buf,
-                                .iov_len = request->aio_nbytes};
-    bool vector = request->aio_lio_opcode == IOCB_CMD_PWRITEV;
-    const struct iovec *parts = vector ? (void *)(uintptr_t)request->aio_buf : &whole;
-    off_t offset = request->aio_offset;
-    char path[64];
-    int fd;
-
-    (void)snprintf(path, sizeof(path), "/proc/self/fd/%u", request->aio_fildes);
-    fd = open(path, O_WRONLY | O_CLOEXEC); /* no O_DIRECT, which only accepts whole blocks */
-    if (fd < 0) {
-        abort();
-    }
-    for (size_t i = 0; i < (vector ? request->aio_nbytes : 1); i++) {
-        tear(fd, parts[i].iov_base, parts[i].iov_len, offset);
-        offset += (off_t)parts[i].iov_len;
-    }
-    (void)close(fd);
+    return fdatasync(fd);
 }
 
-/* libraft submits its appends through syscall(). */
-long syscall(long number, ...)
+int fallocate(int fd, int mode, off_t offset, off_t bytes)
 {
-    long (*real)(long, ...) = (long (*)(long, ...))find_real_function("syscall");
-    enum verdict verdict = number == SYS_io_submit ? next_verdict(DISK_APPEND) : PROCEED;
-    long arguments[6];
-    va_list list;
+    char path[PATH_MAX];
+    enum verdict verdict = find_path(fd, path) ? next_verdict(DISK_ALLOCATE, path) : PROCEED;
 
-    va_start(list, number);
-    for (size_t i = 0; i < 6; i++) {
-        arguments[i] = va_arg(list, long);
-    }
-    va_end(list);
-    if (verdict == PROCEED) {
-        return real(number, arguments[0], arguments[1], arguments[2], arguments[3], arguments[4],
-                    arguments[5]);
-    }
-    tear_append(((struct iocb **)arguments[2])[0]);
-    if (verdict == DIE) {
-        die();
-    }
-    errno = fault.error;
-    return -1;
+    return finish_operation(verdict,
+                            is_done(verdict) ? REAL(fallocate)(fd, mode, offset, bytes) : 0);
 }
 
-int posix_fallocate(int fd, off_t offset, off_t bytes)
+int rename(const char *from, const char *to)
 {
-    int (*real)(int, off_t, off_t) =
-        (int (*)(int, off_t, off_t))find_real_function("posix_fallocate");
-    enum verdict verdict = next_verdict(DISK_ALLOCATE);
-    int error = verdict == PROCEED || fault.done ? real(fd, offset, bytes) : 0;
+    enum verdict verdict = next_verdict(DISK_RENAME, from);
 
-    if (verdict == DIE) {
-        die();
-    }
-    return verdict == FAIL ? fault.error : error;
+    return finish_operation(verdict, is_done(verdict) ? REAL(rename)(from, to) : 0);
 }
 
-/* Apply @verdict after a libuv operation, whether or not it was performed. */
-static int finish_operation(uv_fs_t *request, enum verdict verdict, int result)
+int unlink(const char *path)
 {
-    if (verdict == DIE) {
-        die();
-    }
-    if (verdict == FAIL) {
-        request->result = result = -fault.error;
-    }
-    return result;
-}
+    enum verdict verdict = next_verdict(DISK_UNLINK, path);
 
-/* Return @file, or an invalid descriptor if the operation must have no effect. */
-static uv_file file_for(enum verdict verdict, uv_file file)
-{
-    return verdict == PROCEED || fault.done ? file : -1;
-}
-
-int uv_fs_write(uv_loop_t *loop, uv_fs_t *request, uv_file file, const uv_buf_t buffers[],
-                unsigned count, int64_t offset, uv_fs_cb callback)
-{
-    int (*real)(uv_loop_t *, uv_fs_t *, uv_file, const uv_buf_t *, unsigned, int64_t, uv_fs_cb) =
-        (int (*)(uv_loop_t *, uv_fs_t *, uv_file, const uv_buf_t *, unsigned, int64_t,
-                 uv_fs_cb))find_real_function("uv_fs_write");
-    enum verdict verdict = next_verdict(DISK_WRITE);
-
-    return finish_operation(
-        request, verdict,
-        real(loop, request, file_for(verdict, file), buffers, count, offset, callback));
-}
-
-int uv_fs_ftruncate(uv_loop_t *loop, uv_fs_t *request, uv_file file, int64_t bytes,
-                    uv_fs_cb callback)
-{
-    int (*real)(uv_loop_t *, uv_fs_t *, uv_file, int64_t, uv_fs_cb) = (int (*)(
-        uv_loop_t *, uv_fs_t *, uv_file, int64_t, uv_fs_cb))find_real_function("uv_fs_ftruncate");
-    enum verdict verdict = next_verdict(DISK_TRUNCATE);
-
-    return finish_operation(request, verdict,
-                            real(loop, request, file_for(verdict, file), bytes, callback));
-}
-
-int uv_fs_rename(uv_loop_t *loop, uv_fs_t *request, const char *path, const char *to,
-                 uv_fs_cb callback)
-{
-    int (*real)(uv_loop_t *, uv_fs_t *, const char *, const char *, uv_fs_cb) =
-        (int (*)(uv_loop_t *, uv_fs_t *, const char *, const char *, uv_fs_cb))find_real_function(
-            "uv_fs_rename");
-    enum verdict verdict = next_verdict(DISK_RENAME);
-    bool done = verdict == PROCEED || fault.done;
-
-    return finish_operation(request, verdict,
-                            real(loop, request, done ? path : "/nowhere", to, callback));
-}
-
-int uv_fs_fsync(uv_loop_t *loop, uv_fs_t *request, uv_file file, uv_fs_cb callback)
-{
-    int (*real)(uv_loop_t *, uv_fs_t *, uv_file, uv_fs_cb) =
-        (int (*)(uv_loop_t *, uv_fs_t *, uv_file, uv_fs_cb))find_real_function("uv_fs_fsync");
-    enum verdict verdict = next_verdict(DISK_SYNC);
-
-    return finish_operation(request, verdict,
-                            real(loop, request, file_for(verdict, file), callback));
+    return finish_operation(verdict, is_done(verdict) ? REAL(unlink)(path) : 0);
 }
 
 /* ---------------------------------------------------------------- a master's journal */
@@ -254,8 +224,7 @@ static void key_of(uint64_t number, char out[32])
     (void)snprintf(out, 32, "%020" PRIu64, number);
 }
 
-/* Return the size of a value. Some are large, so that writes span blocks and eventually fill
- * several segments. */
+/* Return the size of a value. Some are large, so that writes span blocks. */
 static size_t value_bytes(uint64_t number)
 {
     return hash_u64(number) % 5 == 0 ? hash_u64(number + 1) % 40000 : number % 60;
@@ -308,9 +277,11 @@ static uint64_t count_keys(const struct master *master)
 static void plan_fault(void)
 {
     static const int errors[] = {EIO, ENOSPC};
+    static const unsigned counts[DISK_OPERATIONS] = {CHANGES, CHANGES, 12, 16,
+                                                     2,       2,       8}; /* a run's */
 
-    fault.operation = draw(2) == 0 ? DISK_APPEND : (enum disk_operation)draw(DISK_OPERATIONS);
-    fault.at = 1 + draw(fault.operation == DISK_APPEND ? CHANGES : 6);
+    fault.operation = (enum disk_operation)draw(draw(2) == 0 ? DISK_WRITE : DISK_OPERATIONS);
+    fault.at = 1 + draw(counts[fault.operation]);
     fault.verdict = draw(3) == 0 ? FAIL : DIE;
     fault.error = errors[draw(2)];
     fault.done = draw(2) == 0;
@@ -360,8 +331,24 @@ _Noreturn static void run_child(struct master *master, _Atomic uint64_t *acknowl
         }
         atomic_fetch_add(acknowledged, 1);
     }
+    tear(); /* a no-op unless a change was acknowledged before its sync */
     die();
     abort();
+}
+
+/* Format in a child process. Later children would otherwise lack the threads that RocksDB has
+ * started in this one. */
+static void format(const struct master *master)
+{
+    struct alx_error err;
+    pid_t pid = fork();
+    int status;
+
+    if (pid == 0) {
+        _exit(journal_format(&master->options, &err) != ALX_OK);
+    }
+    assert_int_equal(waitpid(pid, &status, 0), pid);
+    assert_int_equal(status, 0);
 }
 
 static void run_seed(uint64_t seed)
@@ -369,7 +356,6 @@ static void run_seed(uint64_t seed)
     _Atomic uint64_t *acknowledged = mmap(NULL, sizeof(*acknowledged), PROT_READ | PROT_WRITE,
                                           MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     struct master master = {.folder = "/dev/shm/storage-XXXXXX"};
-    struct alx_error err;
     char command[128];
 
     assert_true(acknowledged != MAP_FAILED);
@@ -377,8 +363,8 @@ static void run_seed(uint64_t seed)
     journal_options_init(&master.options);
     master.options.folder = master.folder;
     master.options.address = "127.0.0.1:19200";
-    master.options.checkpoint_entries = 70;
-    assert_int_equal(journal_format(&master.options, &err), ALX_OK);
+    master.options.checkpoint_entries = 25;
+    format(&master);
     for (unsigned i = 0; i < RUNS; i++) {
         pid_t pid = fork();
         int status;

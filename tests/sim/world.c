@@ -173,7 +173,6 @@ static void op_send_append(void *context, uint64_t to, const struct append_reque
     assert_non_null(event.append.entries);
     for (size_t i = 0; i < request->count; i++) {
         event.append.entries[i] = request->entries[i];
-        event.append.entries[i].batch = NULL;
         event.append.entries[i].data = malloc(request->entries[i].bytes);
         assert_non_null(event.append.entries[i].data);
         memcpy(event.append.entries[i].data, request->entries[i].data, request->entries[i].bytes);

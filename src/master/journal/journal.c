@@ -134,7 +134,7 @@ static enum alx_code open_folder(struct journal *journal, struct alx_error *err)
     }
     if (code == ALX_OK) {
         journal_import_end(journal); /* a crash may have left a partial import */
-        code = journal_open_applied(journal, &journal->applied_written, err);
+        code = journal_open_applied(journal, err);
     }
     return code;
 }

@@ -1,11 +1,11 @@
-/* The Raft log of all changes, and its checkpoints. The journal runs its own thread (a libuv loop
- * with libraft), which is the only one that changes the namespace.
+/* The Raft log of all changes, and its checkpoints. The journal runs its own thread (a libuv
+ * loop), which is the only one that changes the namespace.
  *
- *   <folder>/raft/         libraft's segments, metadata and snapshots (small manifests)
+ *   <folder>/raft/         the log, the vote and the checkpoints' manifests, in RocksDB
  *   <folder>/checkpoints/  the state in files, written by a forked child
  *   <folder>/identity      written by `format`: version, Raft id, cluster id
  *   <folder>/lock          held while a master runs
- *   <folder>/applied       an applied index: a log that ends before it has lost entries
+ *   <folder>/applied       a recent position: a log that ends before it has lost writes
  *
  * Phases: LOADING (checkpoint, then log) -> FOLLOWER <-> LEADER, and finally CLOSED. A full or
  * broken disk leads to FAILED: changes are refused, reads continue, and the journal reopens every
@@ -95,8 +95,9 @@ ALX_MUST_USE enum alx_code journal_rescue(const struct journal_options *options,
                                           struct alx_error *err);
 
 /* Lock the folder, check the format and start loading in the background. @ns is borrowed, must
- * outlive the journal and must be empty. FAILED_PRECONDITION: not formatted. ALREADY_EXISTS (posix
- * EBUSY): another master runs on it. DATA_LOSS: the identity file cannot be read. */
+ * outlive the journal and must be empty. FAILED_PRECONDITION: not formatted, or in another format.
+ * ALREADY_EXISTS (posix EBUSY): another master runs on it. DATA_LOSS: the identity file cannot be
+ * read. */
 ALX_MUST_USE enum alx_code journal_open(const struct journal_options *options, struct namespace *ns,
                                         struct journal **out, struct alx_error *err);
 

@@ -1,8 +1,8 @@
 /* Checkpoints. Every master takes its own, when enough was logged or on request.
  *
  * The process forks, and the child writes its copy of the state to a file while the parent
- * continues. A thread of libuv's pool waits for the child. Then libraft stores a manifest and trims
- * the log. With an on-disk metastore there is no child: the thread copies the metastore with hard
+ * continues. A thread of libuv's pool waits for the child. Then the log stores a manifest and is
+ * trimmed. With an on-disk metastore there is no child: the thread copies the metastore with hard
  * links or, if another master needs the checkpoint, writes the same kind of file from a frozen
  * view.
  *
@@ -23,7 +23,6 @@
 #include "common/base/clock.h"
 #include "common/base/io.h"
 #include "common/base/log.h"
-#include "master/journal/disk/journal_files.h"
 #include "master/journal/journal_internal.h"
 
 #define RETRY_MS 60000u
@@ -91,32 +90,12 @@ static void read_report(int fd, struct child_report *out)
     }
 }
 
-static enum alx_code pack_manifest(const struct checkpoint *checkpoint, struct raft_buffer *out,
-                                   struct alx_error *err)
-{
-    Alluxd__Journal__CheckpointManifest manifest = ALLUXD__JOURNAL__CHECKPOINT_MANIFEST__INIT;
-    char name[CHECKPOINT_NAME_BYTES];
-
-    checkpoint_name(checkpoint->applied_index, name);
-    manifest.file = name;
-    manifest.has_applied_index = manifest.has_bytes = manifest.has_crc32c = 1;
-    manifest.applied_index = checkpoint->applied_index;
-    manifest.bytes = checkpoint->bytes;
-    manifest.crc32c = checkpoint->crc;
-    out->len = alluxd__journal__checkpoint_manifest__get_packed_size(&manifest);
-    out->base = raft_malloc(out->len);
-    if (out->base == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no memory for a checkpoint's manifest");
-    }
-    (void)alluxd__journal__checkpoint_manifest__pack(&manifest, out->base);
-    return ALX_OK;
-}
-
-/* Delete old checkpoints. This is slow, so it runs on libuv's pool. */
+/* Delete old checkpoints and log files. This is slow, so it runs on libuv's pool. */
 static void clean_work(uv_work_t *work)
 {
     struct journal *journal = container_of(work, struct journal, clean);
 
+    log_db_trim(journal->store.db);
     checkpoint_clean(journal->paths.checkpoints, journal->checkpoint.applied_index,
                      &journal->clean_at_once);
 }
@@ -129,12 +108,17 @@ static void clean_done(uv_work_t *work, int status)
     journal->checkpoint_running = false;
 }
 
+static void set_newest(struct journal *journal, const struct manifest *manifest)
+{
+    journal->checkpoint = manifest->checkpoint;
+    journal->checkpoint_term = manifest->term;
+    journal->checkpoint_members = manifest->members;
+    journal->checkpoint_members_index = manifest->members_index;
+}
+
 static void finish_success(struct journal *journal)
 {
-    journal->checkpoint = journal->pending;
-    journal->checkpoint_term = journal->pending_term;
-    journal->checkpoint_members = journal->pending_members;
-    journal->checkpoint_members_index = journal->pending_members_index;
+    set_newest(journal, &journal->pending);
     journal->checkpoint_wall_ms = clock_wall_ms(clock_real());
     metric_record_ns(journal->metrics.snapshot_generate,
                      journal_now_ns() - journal->pending_began_ns);
@@ -146,23 +130,8 @@ static void finish_success(struct journal *journal)
     }
 }
 
-/* Return true if the manifest may exist. libraft also fails if it only could not remove older
- * ones. */
-static bool has_manifest(const struct journal *journal, uint64_t index)
-{
-    struct journal_files files;
-    struct alx_error error;
-
-    return journal_files_list(journal->paths.raft, &files, &error) != ALX_OK ||
-           files.newest_index == index;
-}
-
 static void finish_failure(struct journal *journal, const struct alx_error *error)
 {
-    if (!has_manifest(journal, journal->pending.applied_index)) {
-        /* It would later be mistaken for a valid previous checkpoint. */
-        checkpoint_remove(journal->paths.checkpoints, journal->pending.applied_index);
-    }
     journal->changes_since += journal->pending_changes;
     journal->bytes_since += journal->pending_bytes;
     journal->checkpoint_retry_ms = uv_now(&journal->loop) + RETRY_MS;
@@ -188,91 +157,10 @@ static void finish_checkpoint(struct journal *journal, const struct alx_error *e
     journal_end_checkpoint(journal, error);
 }
 
-static void manifest_put(struct raft_io_snapshot_put *put, int status)
-{
-    struct journal *journal = container_of(put, struct journal, put);
-    struct alx_error error;
-
-    journal->putting = false;
-    journal_free_manifest(journal);
-    alx_error_clear(&error);
-    if (status != 0) {
-        (void)alx_from_raft(&error, status, journal->store.io.errmsg,
-                            "storing the checkpoint's manifest");
-    }
-    finish_checkpoint(journal, &error);
-}
-
-void journal_free_manifest(struct journal *journal)
-{
-    raft_configuration_close(&journal->manifest.configuration);
-    raft_free(journal->manifest_data.base);
-    journal->manifest_data.base = NULL;
-}
-
-enum alx_code journal_fill_manifest(struct journal *journal, const struct checkpoint *checkpoint,
-                                    uint64_t term, const struct quorum_members *members,
-                                    uint64_t members_index, struct alx_error *err)
-{
-    enum alx_code code = pack_manifest(checkpoint, &journal->manifest_data, err);
-
-    journal->manifest = (struct raft_snapshot){
-        .index = checkpoint->applied_index,
-        .term = term,
-        .configuration_index = members_index,
-        .bufs = &journal->manifest_data,
-        .n_bufs = 1,
-    };
-    raft_configuration_init(&journal->manifest.configuration);
-    for (size_t i = 0; code == ALX_OK && i < members->count; i++) {
-        const struct quorum_member *member = &members->all[i];
-
-        if (raft_configuration_add(&journal->manifest.configuration, member->id, member->address,
-                                   member->voter ? RAFT_VOTER : RAFT_STANDBY) != 0) {
-            code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no memory for a checkpoint's manifest");
-            journal_free_manifest(journal);
-        }
-    }
-    return code;
-}
-
-/* Keep the log since the previous checkpoint, as a fallback in case the new one is damaged. */
-static unsigned entries_to_keep(const struct journal *journal)
-{
-    uint64_t keep = journal->pending.applied_index - journal->checkpoint.applied_index;
-
-    return keep > UINT_MAX ? UINT_MAX : (unsigned)keep;
-}
-
-/* Submit the pending manifest to libraft, if there is one. */
-static void put_manifest(struct journal *journal)
-{
-    struct raft_io *io = &journal->store.io;
-    struct alx_error error;
-    int rv;
-
-    if (!journal->manifest_waits || journal->store.truncating || !journal_is_usable(journal)) {
-        return;
-    }
-    journal->manifest_waits = false;
-    if (journal_fill_manifest(journal, &journal->pending, journal->pending_term,
-                              &journal->pending_members, journal->pending_members_index,
-                              &error) != ALX_OK) {
-        finish_checkpoint(journal, &error);
-        return;
-    }
-    journal->putting = true;
-    rv = io->snapshot_put(io, entries_to_keep(journal), &journal->put, &journal->manifest,
-                          manifest_put);
-    if (rv != 0) {
-        manifest_put(&journal->put, rv);
-    }
-}
-
 static void copy_metastore(struct journal *journal, struct child_report *report)
 {
     const char *folder = journal->paths.checkpoints;
-    uint64_t index = journal->pending.applied_index;
+    uint64_t index = journal->pending.checkpoint.applied_index;
 
     if (journal->frozen == NULL) {
         report->error.code =
@@ -303,7 +191,7 @@ static void write_checkpoint(uv_work_t *work)
     }
     journal->pending_error = report.error;
     if (report.error.code == ALX_OK) {
-        journal->pending = report.checkpoint;
+        journal->pending.checkpoint = report.checkpoint;
     }
 }
 
@@ -316,11 +204,13 @@ static void checkpoint_written(uv_work_t *work, int status)
         (void)alx_fail(&journal->pending_error, ALX_UNAVAILABLE, "the journal is closed");
     }
     if (journal->pending_error.code != ALX_OK) {
+        /* It would later be mistaken for a valid previous checkpoint. */
+        checkpoint_remove(journal->paths.checkpoints, journal->pending.checkpoint.applied_index);
         finish_checkpoint(journal, &journal->pending_error);
         return;
     }
-    journal->manifest_waits = true;
-    put_manifest(journal);
+    /* If this fails, reopening the journal removes the checkpoint unless it has a manifest. */
+    journal_store_manifest(journal, &journal->pending, false, finish_checkpoint);
 }
 
 /* ---------------------------------------------------------------- scheduling */
@@ -375,10 +265,10 @@ static void start_checkpoint(struct journal *journal, uint64_t index)
     journal->checkpoint_running = true;
     atomic_store(&journal->clean_at_once, false);
     journal->checkpoint_wanted_now = false; /* this checkpoint satisfies the request */
-    journal->pending = (struct checkpoint){.applied_index = index};
-    journal->pending_term = journal->applied_term;
-    journal->pending_members = journal->quorum.settled_members;
-    journal->pending_members_index = journal->quorum.settled_members_index;
+    journal->pending = (struct manifest){.checkpoint.applied_index = index,
+                                         .term = journal->applied_term,
+                                         .members = journal->quorum.settled_members,
+                                         .members_index = journal->quorum.settled_members_index};
     journal->pending_began_ns = now_ns;
     journal->pending_changes = journal->changes_since;
     journal->pending_bytes = journal->bytes_since;
@@ -398,7 +288,6 @@ void journal_maybe_checkpoint(struct journal *journal)
     uint64_t index = atomic_load_explicit(&journal->applied_index, memory_order_relaxed);
     struct alx_error none;
 
-    put_manifest(journal);
     if (journal->checkpoint_running || journal->install != NULL || journal->partial_count != 0 ||
         journal->import_bytes != 0 || journal->quorum.settled_members_index > index ||
         !(journal->checkpoint_wanted_now || should_start_checkpoint(journal))) {
@@ -423,18 +312,11 @@ void journal_maybe_checkpoint(struct journal *journal)
 
 void journal_abandon_checkpoint(struct journal *journal)
 {
-    struct alx_error error;
-
     if (journal->child_fd >= 0) {
         (void)pidfd_send_signal(journal->child_fd, SIGKILL, NULL, 0);
     }
     namespace_thaw(journal->ns);
     atomic_store(&journal->clean_at_once, true);
-    if (journal->manifest_waits) {
-        journal->manifest_waits = false;
-        (void)alx_fail(&error, ALX_UNAVAILABLE, "the journal is closed");
-        finish_checkpoint(journal, &error);
-    }
 }
 
 void journal_checkpoint_lost(struct journal *journal, const struct alx_error *error)
@@ -446,22 +328,6 @@ void journal_checkpoint_lost(struct journal *journal, const struct alx_error *er
 }
 
 /* ---------------------------------------------------------------- loading */
-
-static enum alx_code read_manifest(const struct raft_buffer *buf, struct checkpoint *out,
-                                   struct alx_error *err)
-{
-    Alluxd__Journal__CheckpointManifest *manifest =
-        alluxd__journal__checkpoint_manifest__unpack(NULL, buf->len, buf->base);
-
-    if (manifest == NULL) {
-        return alx_fail(err, ALX_DATA_LOSS, "the manifest of the newest checkpoint is damaged");
-    }
-    *out = (struct checkpoint){.applied_index = manifest->applied_index,
-                               .bytes = manifest->bytes,
-                               .crc = manifest->crc32c};
-    protobuf_c_message_free_unpacked(&manifest->base, NULL);
-    return ALX_OK;
-}
 
 /* Load a checkpoint into a separate namespace and swap it in. Calls may still be reading the old
  * state of a lagging standby or former leader. Both states exist briefly. */
@@ -489,40 +355,45 @@ static enum alx_code load_content(struct journal *journal, const struct checkpoi
     return code;
 }
 
-enum alx_code journal_restore(struct journal *journal, const struct raft_buffer *data,
-                              struct alx_error *err)
+static enum alx_code restore_from(struct journal *journal, const struct manifest *manifest,
+                                  struct alx_error *err)
 {
-    struct checkpoint checkpoint = {0};
-    enum alx_code code = read_manifest(data, &checkpoint, err);
+    const struct checkpoint *checkpoint = &manifest->checkpoint;
 
-    if (code == ALX_OK && atomic_load(&journal->applied_index) < checkpoint.applied_index) {
-        code = load_content(journal, &checkpoint, err);
-        journal->applied_term = journal->checkpoint_term;
+    checkpoint_clean(journal->paths.checkpoints, checkpoint->applied_index, NULL);
+    if (atomic_load(&journal->applied_index) < checkpoint->applied_index &&
+        load_content(journal, checkpoint, err) != ALX_OK) {
+        return err->code;
     }
-    if (code != ALX_OK) {
-        journal->checkpoint_damaged = code == ALX_DATA_LOSS;
-        journal->apply_error = *err;
-        return code;
-    }
-    journal->checkpoint = checkpoint;
-    journal->checkpoint_wall_ms = checkpoint_written_ms(journal->paths.checkpoints, &checkpoint);
+    set_newest(journal, manifest);
+    journal->checkpoint_wall_ms = checkpoint_written_ms(journal->paths.checkpoints, checkpoint);
     return ALX_OK;
 }
 
-bool journal_use_older_checkpoint(struct journal *journal)
+/* Rename a checkpoint to "damaged-...", which keeps it from being deleted. */
+static bool set_aside(const struct journal *journal, uint64_t index)
 {
-    struct journal_files files;
-    struct alx_error error;
+    char name[CHECKPOINT_NAME_BYTES], from[PATH_MAX + sizeof(name)], to[sizeof(from) + 16];
 
-    if (journal_files_list(journal->paths.raft, &files, &error) != ALX_OK ||
-        !journal_files_can_use_older(&files) ||
-        journal_files_set_aside(journal->paths.raft, journal->paths.checkpoints, files.newest_index,
-                                &error) != ALX_OK) {
-        return false;
+    checkpoint_name(index, name);
+    (void)snprintf(from, sizeof(from), "%s/%s", journal->paths.checkpoints, name); /* fits */
+    (void)snprintf(to, sizeof(to), "%s/damaged-%s", journal->paths.checkpoints, name);
+    return rename(from, to) == 0 || errno == ENOENT;
+}
+
+enum alx_code journal_restore(struct journal *journal, struct log_state *stored,
+                              struct alx_error *err)
+{
+    uint64_t index = stored->newest.checkpoint.applied_index;
+    enum alx_code code = restore_from(journal, &stored->newest, err);
+
+    if (code == ALX_DATA_LOSS && log_state_has_fallback(stored) && set_aside(journal, index)) {
+        LOG_ERROR("event=checkpoint_damaged index=%" PRIu64 " error=\"%s\" action=use_older "
+                  "older_index=%" PRIu64,
+                  index, log_text(err->message), stored->base.checkpoint.applied_index);
+        stored->newest = stored->base; /* saved with the next vote or checkpoint */
+        code = restore_from(journal, &stored->newest, err);
     }
-    journal->checkpoint = (struct checkpoint){0};
-    LOG_ERROR("event=checkpoint_damaged index=%" PRIu64 " error=\"%s\" action=use_older "
-              "older_index=%" PRIu64,
-              files.newest_index, log_text(journal->apply_error.message), files.older_index);
-    return true;
+    journal->checkpoint_damaged = code == ALX_DATA_LOSS;
+    return code;
 }

@@ -8,8 +8,6 @@
 #include "common/base/log.h"
 #include "common/base/path.h"
 #include "master/journal/disk/journal_entry.h"
-#include "master/journal/disk/journal_files.h"
-#include "master/journal/disk/journal_scan.h"
 #include "master/journal/journal_internal.h"
 #include "master/journal/message_json.h"
 
@@ -140,7 +138,7 @@ static enum alx_code print_checkpoint(const struct dump *dump, uint64_t index,
 
 /* --- The log --- */
 
-static json_t *members_json(const struct journal_segment_entry *entry)
+static json_t *members_json(const struct log_entry *entry)
 {
     struct quorum_members members;
     json_t *array = json_array();
@@ -157,8 +155,7 @@ static json_t *members_json(const struct journal_segment_entry *entry)
     return array;
 }
 
-static void print_commands(const struct dump *dump, uint64_t index,
-                           const struct journal_segment_entry *entry)
+static void print_commands(const struct dump *dump, uint64_t index, const struct log_entry *entry)
 {
     struct journal_entry_reader reader;
     const uint8_t *data;
@@ -182,16 +179,14 @@ static void print_commands(const struct dump *dump, uint64_t index,
     }
 }
 
-static void print_entry(void *context, uint64_t index, const struct journal_segment_entry *entry)
+static void print_entry(const struct dump *dump, uint64_t index, const struct log_entry *entry)
 {
-    const struct dump *dump = context;
-
     if (index < dump->options->first_index || index > dump->options->last_index) {
         return;
     }
-    if (entry->type == RAFT_COMMAND) {
+    if (entry->kind == LOG_COMMANDS) {
         print_commands(dump, index, entry);
-    } else if (entry->type == RAFT_CHANGE) {
+    } else if (entry->kind == LOG_MEMBERS) {
         print_line(dump, json_pack("{s:I, s:I, s:o}", "index", (json_int_t)index, "term",
                                    (json_int_t)entry->term, "masters", members_json(entry)));
     } else {
@@ -200,51 +195,45 @@ static void print_entry(void *context, uint64_t index, const struct journal_segm
     }
 }
 
-static void print_torn(void *context, const char *segment, size_t offset)
-{
-    print_line(context, json_pack("{s:{s:s, s:I}}", "torn", "segment", segment, "offset",
-                                  (json_int_t)offset));
-}
-
 /* --- All --- */
 
 /* Print the newest checkpoint, or the previous one if it is damaged, as a master would load
  * them. */
-static enum alx_code print_state(const struct dump *dump, const struct journal_files *files,
+static enum alx_code print_state(const struct dump *dump, const struct log_state *stored,
                                  struct alx_error *err)
 {
-    enum alx_code code = print_checkpoint(dump, files->newest_index, err);
+    uint64_t newest = stored->newest.checkpoint.applied_index;
+    uint64_t older = stored->base.checkpoint.applied_index;
+    enum alx_code code = newest == 0 ? ALX_OK : print_checkpoint(dump, newest, err);
 
-    if (code != ALX_DATA_LOSS || !journal_files_can_use_older(files)) {
+    if (code != ALX_DATA_LOSS || !log_state_has_fallback(stored)) {
         return code;
     }
     LOG_WARN("event=checkpoint_damaged index=%" PRIu64 " error=\"%s\" action=read_older "
              "older_index=%" PRIu64,
-             files->newest_index, log_text(err->message), files->older_index);
-    return files->older_index == 0 ? ALX_OK : print_checkpoint(dump, files->older_index, err);
+             newest, log_text(err->message), older);
+    return older == 0 ? ALX_OK : print_checkpoint(dump, older, err);
 }
 
-static enum alx_code dump_locked(struct dump *dump, struct alx_error *err)
+/* Print what is readable of both the checkpoint and the log, even if the other is damaged. */
+static enum alx_code dump_locked(const struct dump *dump, struct alx_error *err)
 {
-    struct journal_scan scan = {.context = dump, .entry = print_entry, .torn = print_torn};
-    struct alx_error damage = {0};
-    struct journal_files files;
-    enum alx_code code = journal_files_list(dump->paths.raft, &files, err);
+    struct log_state stored;
+    struct journal_log log;
+    struct alx_error error;
+    enum alx_code code;
 
-    if (code == ALX_OK && files.newest_index != 0 && dump->options->first_index == 0) {
-        code = print_state(dump, &files, err);
+    journal_log_init(&log, 1, 0);
+    code = log_db_read(dump->paths.raft, &stored, &log, err);
+    if (dump->options->first_index == 0 && print_state(dump, &stored, &error) != ALX_OK &&
+        code == ALX_OK) {
+        *err = error;
+        code = error.code;
     }
-    if (code == ALX_DATA_LOSS) {
-        damage = *err; /* the log may be fine */
-        code = ALX_OK;
+    for (uint64_t index = log.first_index; index <= journal_log_last(&log); index++) {
+        print_entry(dump, index, journal_log_at(&log, index));
     }
-    if (code == ALX_OK) {
-        code = journal_scan(dump->paths.raft, &scan, err);
-    }
-    if (code == ALX_OK && damage.code != ALX_OK) {
-        *err = damage;
-        code = damage.code;
-    }
+    journal_log_deinit(&log);
     return code;
 }
 

@@ -14,8 +14,8 @@ struct journal_dump_options {
     uint64_t last_index;
     FILE *out;
 };
-/* ALREADY_EXISTS (posix EBUSY): a master is running on it. DATA_LOSS: something is damaged; all
- * readable data were written, and the message says where they end. */
+/* ALREADY_EXISTS (posix EBUSY): a master is running on it. DATA_LOSS: something is damaged; the
+ * data before the damage were written, and the message says where they end. */
 ALX_MUST_USE enum alx_code journal_dump(const struct journal_dump_options *options,
                                         struct alx_error *err);
 

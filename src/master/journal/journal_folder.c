@@ -1,8 +1,7 @@
 /* The journal's folder: identity, lock and applied index.
  *
  * journal_format() creates it with an identity and an empty log. journal_open() reads the identity,
- * takes the lock, and reads the index that the log must reach. */
-#include <endian.h>
+ * takes the lock, and reads the position that the log must reach. */
 #include <fcntl.h>
 #include <ftw.h>
 #include <glob.h>
@@ -15,11 +14,11 @@
 
 #include "common/base/clock.h"
 #include "common/base/crc32c.h"
+#include "common/base/numbers.h"
 #include "common/base/random.h"
 #include "master/journal/journal_internal.h"
 
-/* 1: single master; 2: adds "joined" and optional lines. */
-#define IDENTITY_VERSION 2
+#define IDENTITY_VERSION 3 /* of the whole folder */
 #define IDENTITY_TEXT_BYTES 2048u
 #define LOCK_WAIT_MS 3000u
 #define LOCK_PAUSE_US 20000u
@@ -159,7 +158,14 @@ enum alx_code journal_read_identity(const struct journal_paths *paths, struct jo
                         "the journal in %s has version %u: use the release that wrote it",
                         paths->folder, version);
     }
-    if (fields != (version == 1 ? 4 : 5) || out->raft_id == 0) {
+    if (fields == 5 && version < IDENTITY_VERSION) {
+        return alx_fail(err, ALX_FAILED_PRECONDITION,
+                        "the journal in %s has the format of an earlier build: run 'alluxio "
+                        "fsadmin backup' with that build, then 'alluxio formatJournal' and "
+                        "'alluxio-start.sh -i BACKUP_URI master' with this one",
+                        paths->folder);
+    }
+    if (fields != 5 || out->raft_id == 0) {
         return alx_fail(err, ALX_DATA_LOSS, "%s is damaged", paths->identity);
     }
     read_line(text, "\nreplaces=", out->replaces, sizeof(out->replaces));
@@ -344,7 +350,7 @@ static enum alx_code format_locked(const struct journal_options *options,
     }
     if (code == ALX_OK) {
         uuid_new(identity.cluster_id);
-        code = journal_store_format(paths, &identity, &members, err);
+        code = log_db_create(paths->raft, &members, err);
     }
     return code == ALX_OK ? journal_write_identity(paths, &identity, err) : code;
 }
@@ -381,47 +387,39 @@ enum alx_code journal_format(const struct journal_options *options, struct alx_e
 
 /* ---------------------------------------------------------------- the applied index */
 
-#define APPLIED_BYTES 16u /* index, CRC32C of it, zeros */
+#define APPLIED_BYTES 20u /* u64 applied index, u64 sequence number of the log, CRC32C of both */
 
-enum alx_code journal_open_applied(struct journal *journal, uint64_t *out_index,
-                                   struct alx_error *err)
+enum alx_code journal_open_applied(struct journal *journal, struct alx_error *err)
 {
     uint8_t raw[APPLIED_BYTES];
-    uint64_t index;
-    uint32_t crc;
-    int fd = open(journal->paths.applied, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 
-    if (fd < 0) {
+    journal->applied_fd = open(journal->paths.applied, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (journal->applied_fd < 0) {
         return alx_from_errno(err, errno, "opening %s", journal->paths.applied);
     }
-    journal->applied_fd = fd;
-    *out_index = 0;
-    if (pread(fd, raw, sizeof(raw), 0) != sizeof(raw)) {
-        return ALX_OK; /* new or torn: the file is not synced, and only helps to detect loss */
-    }
-    memcpy(&index, raw, sizeof(index));
-    memcpy(&crc, raw + 8, sizeof(crc));
-    if (le32toh(crc) == crc32c(0, raw, 8)) {
-        *out_index = le64toh(index);
+    /* The file may be new or torn: it is not synced, and only helps to detect loss. */
+    if (pread(journal->applied_fd, raw, sizeof(raw), 0) == sizeof(raw) &&
+        le32_get(raw + 16) == crc32c(0, raw, 16)) {
+        journal->applied_written = le64_get(raw);
+        journal->sequence_written = journal->log_sequence = le64_get(raw + 8);
     }
     return ALX_OK;
 }
 
 void journal_note_applied(struct journal *journal)
 {
-    uint8_t raw[APPLIED_BYTES] = {0};
+    uint8_t raw[APPLIED_BYTES];
     uint64_t applied = atomic_load(&journal->applied_index);
-    uint64_t index = htole64(applied);
-    uint32_t crc;
 
-    if (applied == journal->applied_written) {
+    if (applied == journal->applied_written && journal->log_sequence == journal->sequence_written) {
         return;
     }
-    memcpy(raw, &index, sizeof(index));
-    crc = htole32(crc32c(0, raw, 8));
-    memcpy(raw + 8, &crc, sizeof(crc));
+    le64_put(raw, applied);
+    le64_put(raw + 8, journal->log_sequence);
+    le32_put(raw + 16, crc32c(0, raw, 16));
     /* On failure the next tick retries; nothing depends on this write. */
     if (pwrite(journal->applied_fd, raw, sizeof(raw), 0) == sizeof(raw)) {
         journal->applied_written = applied;
+        journal->sequence_written = journal->log_sequence;
     }
 }

@@ -1,8 +1,8 @@
 /* Installing the leader's checkpoint on a master that has a new disk, or that lags beyond the
  * retained log.
  *
- * The leader offers the checkpoint. A thread fetches the file in pieces and verifies it. libraft
- * stores its manifest in place of the log, and the journal reopens from that. Meanwhile the quorum
+ * The leader offers the checkpoint. A thread fetches the file in pieces and verifies it. Its
+ * manifest then replaces the log, and the journal reopens from that. Meanwhile the quorum
  * accepts no entries and the old state stays.
  *
  * If the leader dies or changes, the disk is full or the file is damaged, the fetched data are
@@ -26,7 +26,7 @@
 enum install_state {
     INSTALL_FETCHING, /* the thread runs */
     INSTALL_FETCHED,  /* the thread ended; see @error */
-    INSTALL_STORING,  /* libraft has the manifest */
+    INSTALL_STORING,  /* the manifest is being written */
 };
 
 struct install {
@@ -190,20 +190,13 @@ static void end_install(struct journal *journal)
     quorum_install(&journal->quorum, false);
 }
 
-static void on_manifest_stored(struct raft_io_snapshot_put *put, int status)
+static void on_manifest_stored(struct journal *journal, const struct alx_error *error)
 {
-    struct journal *journal = container_of(put, struct journal, put);
     struct install *install = journal->install;
-    struct alx_error error;
     uint64_t took_ns;
 
-    journal->putting = false;
-    journal_free_manifest(journal);
-    if (status != 0) {
-        (void)alx_from_raft(&error, status, journal->store.io.errmsg,
-                            "storing the manifest of a checkpoint");
+    if (error->code != ALX_OK) {
         end_install(journal);
-        journal_fail(journal, &error);
         return;
     }
     took_ns = journal_now_ns() - install->began_ns;
@@ -218,30 +211,19 @@ static void on_manifest_stored(struct raft_io_snapshot_put *put, int status)
 
 static void store_manifest(struct journal *journal)
 {
-    struct install *install = journal->install;
-    struct raft_io *io = &journal->store.io;
-    const struct peer_offer *offer = &install->offer;
-    struct alx_error error;
-    int rv;
+    const struct peer_offer *offer = &journal->install->offer;
+    const struct manifest manifest = {.checkpoint = offer->checkpoint,
+                                      .term = offer->offer.index_term,
+                                      .members = offer->members,
+                                      .members_index = offer->members_index};
 
-    if (journal->store.writing || journal->store.truncating ||
-        journal->store.written_index < journal_log_last(&journal->log)) {
+    if (journal->store.writing || journal->store.written_index < journal_log_last(&journal->log)) {
         return; /* at the next tick */
     }
     /* Dropping the log loses only entries that are in the checkpoint or uncommitted. */
     ALX_ASSERT(offer->offer.index > journal->quorum.commit_index);
-    if (journal_fill_manifest(journal, &offer->checkpoint, offer->offer.index_term, &offer->members,
-                              offer->members_index, &error) != ALX_OK) {
-        end_install(journal);
-        return;
-    }
-    atomic_store(&install->state, INSTALL_STORING);
-    journal->putting = true;
-    /* 0: keep no entries */
-    rv = io->snapshot_put(io, 0, &journal->put, &journal->manifest, on_manifest_stored);
-    if (rv != 0) {
-        on_manifest_stored(&journal->put, rv);
-    }
+    atomic_store(&journal->install->state, INSTALL_STORING);
+    journal_store_manifest(journal, &manifest, true, on_manifest_stored);
 }
 
 void journal_install_step(struct journal *journal)
@@ -276,7 +258,7 @@ void journal_install_abandon(struct journal *journal, bool wait)
     struct install *install = journal->install;
 
     if (install == NULL || atomic_load(&install->state) == INSTALL_STORING) {
-        return; /* libraft calls back when it is closed */
+        return; /* on_manifest_stored() ends it */
     }
     atomic_store(&install->give_up, true); /* journal_install_step() does the rest */
     if (wait) {

@@ -6,11 +6,12 @@
  *   journal_apply.c       proposals -> entries -> namespace
  *   journal_messages.c    requests and replies of other masters
  *   journal_rivals.c      masters of other clusters, and giving way to them
- *   journal_checkpoint.c  checkpoint files, and their manifests in libraft's snapshots
+ *   journal_checkpoint.c  taking and loading checkpoints
  *   journal_install.c     installing a checkpoint from the leader
  *   journal_repair.c      repairing a damaged on-disk metastore
  *   journal_copy.c        export and import of the whole state
- *   journal_store.c       log storage, using libraft's raft_io
+ *   journal_store.c       loading the log, and writing it in the background
+ *   log_db.c              the log in RocksDB
  *   journal_folder.c      identity, lock, formatting
  *   journal_rescue.c      recovery after losing the majority
  *   disk/                 on-disk formats
@@ -25,8 +26,6 @@
 #include <assert.h>
 #include <limits.h>
 #include <pthread.h>
-#include <raft.h>
-#include <raft/uv.h>
 #include <stdatomic.h>
 #include <uv.h>
 
@@ -34,6 +33,7 @@
 #include "common/metrics/metrics.h"
 #include "master/journal/disk/checkpoint.h"
 #include "master/journal/journal.h"
+#include "master/journal/log_db.h"
 #include "master/journal/peers.h"
 #include "master/quorum/quorum.h"
 
@@ -45,10 +45,7 @@
 #define TICK_MS 50u
 #define REOPEN_MS 1000u
 #define REAP_INODES 1000u /* per Reap command */
-/* libraft preallocates two segments. */
-#define SEGMENT_BYTES (16u << 20)
-static_assert(SEGMENT_BYTES >= LIMIT_JOURNAL_ENTRY_BYTES / 2 + 8192,
-              "the largest command fits a segment");
+#define WRITE_ENTRIES_MAX 1024u
 #define WRITE_BYTES_MAX (4u << 20) /* for several entries in one write */
 /* Limits on applied entries kept in memory: for lagging masters, and for one that is catching up. A
  * single master keeps none. */
@@ -123,6 +120,8 @@ struct commit_marks {
     uint64_t last_ms;
 };
 
+typedef void (*journal_manifest_fn)(struct journal *journal, const struct alx_error *error);
+
 struct journal {
     struct journal_options options;
     struct journal_metrics metrics;
@@ -186,7 +185,7 @@ struct journal {
     struct list_node messages;      /* under the mutex: from other masters */
     struct list_node held;          /* replies waiting for a disk write */
     bool stopping;                  /* the loop ends once the log storage is closed */
-    bool failing;                   /* close the log storage once outside libraft */
+    bool failing;                   /* close the log storage at the end of this iteration */
     uint64_t reopen_at_ms;          /* when to reopen, by uv_now(); UINT64_MAX: never */
     struct list_node queue;         /* taken from the inbox, in no batch yet */
     struct batch *in_flight;        /* not applied yet: at most one */
@@ -196,7 +195,7 @@ struct journal {
     uint64_t applied_term;
     uint32_t partial_count;            /* commands of the next entry that are already applied */
     bool starting;                     /* in open_now(), which returns failures itself */
-    bool checkpoint_damaged;           /* apply_error is about the newest checkpoint */
+    bool checkpoint_damaged;           /* no checkpoint could be loaded */
     bool open_again;                   /* the metastore was cleared: the next open will succeed */
     bool damage_stays;                 /* the metastore is damaged and cannot be rebuilt */
     struct alx_error apply_error;      /* why the state machine cannot continue */
@@ -208,14 +207,17 @@ struct journal {
 
     /* Log storage. */
     struct store {
-        struct raft_io io;
-        struct raft_uv_transport transport;
-        bool open, closing;
-        bool writing, truncating; /* libraft allows one of these at a time */
-        struct raft_io_append append;
-        struct raft_entry *entries; /* being written */
-        uint64_t written_index;     /* submitted to libraft */
-        uint64_t began_ns;          /* when it was submitted */
+        struct log_db *db; /* NULL: closed */
+        bool writing;      /* the pool owns @write, @entries and @error */
+        uv_work_t work;
+        struct log_write write;
+        struct log_entry entries[WRITE_ENTRIES_MAX];
+        struct alx_error error;
+        uint64_t written_index;   /* on disk, or being written */
+        uint64_t began_ns;        /* of the write */
+        struct manifest manifest; /* see journal_store_manifest() */
+        bool replaces_log;
+        journal_manifest_fn manifest_done; /* NULL: no manifest is pending */
     } store;
 
     /* Checkpoints. */
@@ -231,17 +233,10 @@ struct journal {
     struct namespace *frozen;     /* the view from which that one is written */
     bool checkpoint_wanted_now;   /* a caller or master waits for one that has not started */
     uint64_t checkpoint_retry_ms; /* no automatic checkpoint before this uv_now() time */
-    struct checkpoint pending;    /* being written */
-    uint64_t pending_term;
-    struct quorum_members pending_members;
-    uint64_t pending_members_index;
+    struct manifest pending;      /* being written */
     uint64_t pending_began_ns;
     uint64_t pending_changes, pending_bytes; /* of the log that it covers */
     struct alx_error pending_error;          /* why it failed */
-    struct raft_snapshot manifest;           /* being stored */
-    struct raft_buffer manifest_data;
-    struct raft_io_snapshot_put put;
-    bool manifest_waits, putting;
     pid_t child;
     int child_fd; /* a pidfd; -1: no child */
     int child_pipe;
@@ -254,7 +249,8 @@ struct journal {
     bool reap_running;
 
     int applied_fd; /* the file of the applied index */
-    uint64_t applied_written;
+    uint64_t applied_written, sequence_written;
+    uint64_t log_sequence; /* log_state.sequence is at least this */
 };
 
 /* ---------------------------------------------------------------- journal_folder.c */
@@ -271,10 +267,9 @@ ALX_MUST_USE enum alx_code journal_read_identity(const struct journal_paths *pat
 ALX_MUST_USE enum alx_code journal_write_identity(const struct journal_paths *paths,
                                                   const struct journal_identity *identity,
                                                   struct alx_error *err);
-/* Open the file for journal_note_applied() and read the last recorded applied index, or 0. The log
- * must not end before that index. */
-ALX_MUST_USE enum alx_code journal_open_applied(struct journal *journal, uint64_t *out_index,
-                                                struct alx_error *err);
+/* Open the file for journal_note_applied(), and read the applied index and the log's sequence
+ * number that it last recorded, if any. */
+ALX_MUST_USE enum alx_code journal_open_applied(struct journal *journal, struct alx_error *err);
 void journal_note_applied(struct journal *journal);
 /* Get the masters named by @options, or just this one. Fails as journal_check_addresses(). */
 ALX_MUST_USE enum alx_code journal_members_of(const struct journal_options *options,
@@ -287,8 +282,8 @@ void *journal_run(void *journal);
 void journal_on_doorbell(uv_async_t *doorbell);
 void journal_on_tick(uv_timer_t *tick);
 void journal_on_turn(uv_check_t *check); /* after each loop iteration */
-/* Fail the journal after a disk error or corruption. It is closed once this thread is outside
- * libraft, and then reopened. */
+/* Fail the journal after a disk error or corruption. It is closed after this loop iteration,
+ * and then reopened. */
 void journal_fail(struct journal *journal, const struct alx_error *error);
 /* Close and reopen, to continue from the state on disk. */
 void journal_reopen(struct journal *journal);
@@ -364,18 +359,10 @@ bool journal_checkpoint_is_due(const struct journal *journal);
 void journal_abandon_checkpoint(struct journal *journal);
 /* Fail the callers that wait for a checkpoint that has not started. */
 void journal_checkpoint_lost(struct journal *journal, const struct alx_error *error);
-/* Load the checkpoint named by the manifest in @data, unless the namespace is at least as new. */
-ALX_MUST_USE enum alx_code journal_restore(struct journal *journal, const struct raft_buffer *data,
+/* Load the newest checkpoint of @stored, unless the namespace is at least as new. If it is damaged
+ * and the log reaches back to the previous one, set it aside, update @stored and load that one. */
+ALX_MUST_USE enum alx_code journal_restore(struct journal *journal, struct log_state *stored,
                                            struct alx_error *err);
-/* Set the newest checkpoint aside if the log reaches back to the previous one. Returns true if
- * so. */
-bool journal_use_older_checkpoint(struct journal *journal);
-/* Fill journal->manifest for libraft. Call journal_free_manifest() once it is stored. */
-ALX_MUST_USE enum alx_code journal_fill_manifest(struct journal *journal,
-                                                 const struct checkpoint *checkpoint, uint64_t term,
-                                                 const struct quorum_members *members,
-                                                 uint64_t members_index, struct alx_error *err);
-void journal_free_manifest(struct journal *journal);
 
 /* ---------------------------------------------------------------- journal_install.c */
 
@@ -428,25 +415,22 @@ ALX_MUST_USE enum alx_code journal_check_members(const struct journal *journal,
 
 /* ---------------------------------------------------------------- journal_store.c */
 
-/* Open libraft's log storage and load the checkpoint into the namespace, and the entries after it
+/* Open the log storage and load the checkpoint into the namespace, and the entries after it
  * into journal->log. */
 ALX_MUST_USE enum alx_code journal_store_open(struct journal *journal, struct quorum_state *out,
                                               struct alx_error *err);
-/* Start closing; the loop calls journal_closed() later. Closing may be deferred, so call this on
- * each loop iteration until then. */
+/* Close the log storage and call journal_closed(). Does nothing while a write or a checkpoint is
+ * running, so call it on each loop iteration until then. */
 void journal_store_close(struct journal *journal);
 void journal_closed(struct journal *journal);
 /* Write the unwritten entries, unless a write is in flight. */
 void journal_store_pump(struct journal *journal);
 bool journal_store_vote(struct journal *journal, uint64_t term, uint64_t voted_for);
 bool journal_store_truncate(struct journal *journal, uint64_t index);
-/* Translate a libraft error, with advice. */
-enum alx_code alx_from_raft(struct alx_error *err, int error, const char *detail, const char *what);
-/* Create a log whose first entry is @members. */
-ALX_MUST_USE enum alx_code journal_store_format(const struct journal_paths *paths,
-                                                const struct journal_identity *identity,
-                                                const struct quorum_members *members,
-                                                struct alx_error *err);
+/* Store a manifest with the next write (see struct log_write). The journal must be usable. @done
+ * runs once, later. After an error the manifest may be on disk, and the log storage is closing. */
+void journal_store_manifest(struct journal *journal, const struct manifest *manifest,
+                            bool replaces_log, journal_manifest_fn done);
 
 /* ---------------------------------------------------------------- journal.c */
 

@@ -90,7 +90,7 @@ void journal_publish_status(struct journal *journal)
 {
     const struct quorum *quorum = &journal->quorum;
     struct journal_status *status = &journal->status;
-    bool open = journal->store.open && !journal->store.closing;
+    bool open = journal_is_usable(journal);
     int leader = open ? quorum_members_find(&quorum->members, quorum->leader_id) : -1;
     const char *client_address = quorum->leader_id == journal->self.id
                                      ? journal->self.client_address
@@ -184,7 +184,7 @@ static void check_free_space(struct journal *journal)
 
 bool journal_is_usable(const struct journal *journal)
 {
-    return journal->store.open && !journal->store.closing && !journal->failing;
+    return journal->store.db != NULL && !journal->failing;
 }
 
 /* Return true if reopening cannot help. Corruption is permanent; a disk error may not be. */
@@ -287,20 +287,6 @@ void journal_closed(struct journal *journal)
     }
 }
 
-static enum alx_code check_loaded(struct journal *journal, uint64_t noted, struct alx_error *err)
-{
-    if (journal_log_last(&journal->log) < noted) {
-        return alx_fail(err, ALX_DATA_LOSS,
-                        "the journal in %s ends with entry %" PRIu64 ", but entry %" PRIu64
-                        " was acknowledged: its last segment is damaged or missing%s%s",
-                        journal->paths.folder, journal_log_last(&journal->log), noted,
-                        journal->peers != NULL ? ""
-                                               : "; to go on without the lost changes, remove ",
-                        journal->peers != NULL ? "" : journal->paths.applied);
-    }
-    return ALX_OK;
-}
-
 static void start_quorum(struct journal *journal, const struct quorum_state *state)
 {
     const struct journal_options *from = &journal->options;
@@ -356,12 +342,10 @@ static enum alx_code check_metastore(struct journal *journal, struct alx_error *
 
 static enum alx_code open_now(struct journal *journal, struct alx_error *err)
 {
-    uint64_t noted = atomic_load(&journal->applied_index);
     struct namespace_position position;
     struct quorum_state state;
     enum alx_code code;
 
-    noted = journal->applied_written > noted ? journal->applied_written : noted;
     alx_error_clear(&journal->apply_error);
     journal->checkpoint_damaged = false;
     journal->open_again = false;
@@ -376,9 +360,6 @@ static enum alx_code open_now(struct journal *journal, struct alx_error *err)
     journal_set_position(journal, position);
     journal->starting = true;
     code = journal_store_open(journal, &state, err);
-    if (code == ALX_OK) {
-        code = check_loaded(journal, noted, err);
-    }
     if (code == ALX_DATA_LOSS && !journal->checkpoint_damaged) {
         (void)journal_fail_damaged(journal, err);
     }
@@ -444,10 +425,6 @@ static void start_now(struct journal *journal)
     }
     journal->failing = true;
     journal_store_close(journal);
-    if (journal->checkpoint_damaged && journal_use_older_checkpoint(journal)) {
-        journal->reopen_at_ms = uv_now(&journal->loop); /* at the next tick, still LOADING */
-        return;
-    }
     if (journal_can_repair(journal)) {
         journal->reopen_at_ms = uv_now(&journal->loop);
         return;
@@ -566,7 +543,7 @@ static void stop_loop(struct journal *journal)
     (void)alx_fail(&error, ALX_UNAVAILABLE, "the master is stopping");
     journal_refuse_in_flight(journal, &error);
     journal->failing = true;
-    if (journal->store.open) {
+    if (journal->store.db != NULL) {
         journal_store_close(journal);
     } else {
         close_handles(journal);
@@ -617,7 +594,7 @@ static void refuse_waiting(struct journal *journal)
     journal_drop_held(journal);
 }
 
-/* Runs after each loop iteration, for work deferred from libraft's callbacks. */
+/* Runs after each loop iteration, for work deferred from callbacks. */
 void journal_on_turn(uv_check_t *check)
 {
     struct journal *journal = check->data;
@@ -637,7 +614,7 @@ void journal_on_turn(uv_check_t *check)
     journal_pump(journal);
 }
 
-/* Fail if the folder is gone. Writes would not notice: they go to the unlinked open segment. */
+/* Fail if the folder is gone. Writes would not notice: they go to the unlinked file. */
 static void check_folder_exists(struct journal *journal)
 {
     struct alx_error error;
@@ -661,11 +638,8 @@ void journal_on_tick(uv_timer_t *tick)
     check_free_space(journal);
     check_folder_exists(journal);
     journal_note_applied(journal);
-    if (!journal->store.open && journal->checkpoint_running) {
-        atomic_store(&journal->clean_at_once, true);
-    }
     /* Opening would remove the files of an unfinished checkpoint. */
-    if (!journal->store.open && !journal->checkpoint_running && journal->install == NULL &&
+    if (journal->store.db == NULL && journal->install == NULL &&
         uv_now(&journal->loop) >= journal->reopen_at_ms && !is_waiting_for_space(journal)) {
         start_now(journal);
     }

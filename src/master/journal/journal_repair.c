@@ -6,7 +6,6 @@
  * metastore's files. The rest of the metastore is then served, as long as its root is readable. */
 
 #include "common/base/log.h"
-#include "master/journal/disk/journal_files.h"
 #include "master/journal/journal_internal.h"
 
 bool journal_can_repair(const struct journal *journal)
@@ -32,14 +31,15 @@ static enum alx_code verify_checkpoint(struct journal *journal, uint64_t index,
 /* Check that there is an intact checkpoint to rebuild from. */
 static enum alx_code find_intact_checkpoint(struct journal *journal, struct alx_error *err)
 {
-    struct journal_files files;
-    enum alx_code code = journal_files_list(journal->paths.raft, &files, err);
+    struct log_state stored;
+    enum alx_code code = log_db_read(journal->paths.raft, &stored, NULL, err);
 
-    if (code == ALX_OK) {
-        code = verify_checkpoint(journal, files.newest_index, err);
+    if (code != ALX_OK) {
+        return code;
     }
-    if (code == ALX_DATA_LOSS && journal_files_can_use_older(&files)) {
-        code = verify_checkpoint(journal, files.older_index, err);
+    code = verify_checkpoint(journal, stored.newest.checkpoint.applied_index, err);
+    if (code == ALX_DATA_LOSS && log_state_has_fallback(&stored)) {
+        code = verify_checkpoint(journal, stored.base.checkpoint.applied_index, err);
     }
     return code;
 }

@@ -14,20 +14,11 @@
 #include "common/base/clock.h"
 #include "common/base/io.h"
 #include "common/base/random.h"
-#include "master/journal/disk/journal_files.h"
-#include "master/journal/disk/journal_scan.h"
 #include "master/journal/journal_internal.h"
 
 #define WAIT_MS 1000u
 
 /* ---------------------------------------------------------------- where the log ends */
-
-static void note_end(void *context, uint64_t index, const struct journal_segment_entry *entry)
-{
-    struct journal_end *end = context;
-
-    *end = (struct journal_end){.term = entry->term, .index = index};
-}
 
 /* Read the identity and check that the master has joined a cluster. Under the lock. */
 static enum alx_code check_survivor(const struct journal_paths *paths,
@@ -46,11 +37,10 @@ static enum alx_code check_survivor(const struct journal_paths *paths,
 
 enum alx_code journal_find_end(const char *folder, struct journal_end *out, struct alx_error *err)
 {
-    struct journal_end end = {0};
-    struct journal_scan scan = {.context = &end, .entry = note_end};
     struct journal_identity identity;
     struct journal_paths paths;
-    struct journal_files files;
+    struct log_state stored;
+    struct journal_log log;
     int lock_fd = -1;
     enum alx_code code = journal_paths_of(folder, &paths, err);
 
@@ -63,19 +53,17 @@ enum alx_code journal_find_end(const char *folder, struct journal_end *out, stru
     if (code != ALX_OK) {
         return code;
     }
+    journal_log_init(&log, 1, 0);
     code = check_survivor(&paths, &identity, err);
     if (code == ALX_OK) {
-        code = journal_scan(paths.raft, &scan, err);
+        code = log_db_read(paths.raft, &stored, &log, err);
     }
     if (code == ALX_OK) {
-        code = journal_files_list(paths.raft, &files, err);
-    }
-    if (code == ALX_OK) {
-        *out = end.index > files.newest_index
-                   ? end
-                   : (struct journal_end){.term = files.newest_term, .index = files.newest_index};
+        out->index = stored.last_index;
+        out->term = journal_log_term(&log, stored.last_index);
         memcpy(out->cluster_id, identity.cluster_id, sizeof(out->cluster_id));
     }
+    journal_log_deinit(&log);
     (void)close(lock_fd);
     return code;
 }

@@ -16,17 +16,11 @@ static struct log_entry *entry_at(const struct journal_log *log, size_t position
     return &log->ring[(log->head + position) & (log->capacity - 1)];
 }
 
-/* Free an entry. A shared allocation is freed with its last entry. */
-static void free_entry(struct journal_log *log, const struct log_entry *entry,
-                       const struct log_entry *neighbour)
+static void free_entry(struct journal_log *log, const struct log_entry *entry)
 {
     ALX_ASSERT(log->bytes >= entry->bytes);
     log->bytes -= entry->bytes;
-    if (entry->batch == NULL) {
-        free(entry->data);
-    } else if (neighbour == NULL || neighbour->batch != entry->batch) {
-        free(entry->batch);
-    }
+    free(entry->data);
 }
 
 void journal_log_deinit(struct journal_log *log)
@@ -89,9 +83,7 @@ void journal_log_truncate(struct journal_log *log, uint64_t index)
 {
     ALX_ASSERT(index >= log->first_index);
     while (journal_log_last(log) >= index) {
-        const struct log_entry *last = entry_at(log, log->count - 1);
-
-        free_entry(log, last, log->count > 1 ? entry_at(log, log->count - 2) : NULL);
+        free_entry(log, entry_at(log, log->count - 1));
         log->count--;
     }
 }
@@ -102,7 +94,7 @@ void journal_log_drop_first(struct journal_log *log)
 
     ALX_ASSERT(log->count > 0);
     log->before_term = first->term;
-    free_entry(log, first, log->count > 1 ? entry_at(log, 1) : NULL);
+    free_entry(log, first);
     log->head = (log->head + 1) & (log->capacity - 1);
     log->first_index++;
     log->count--;

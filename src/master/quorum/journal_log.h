@@ -22,7 +22,6 @@ struct log_entry {
     enum log_kind kind;
     uint32_t bytes;
     void *data;
-    void *batch; /* allocation shared with neighbours; NULL: @data is its own allocation */
 };
 
 struct journal_log {

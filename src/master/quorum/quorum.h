@@ -160,8 +160,8 @@ void quorum_on_vote(struct quorum *quorum, uint64_t from, const struct vote_requ
 /* @reply is NULL if none arrived. */
 void quorum_on_vote_reply(struct quorum *quorum, uint64_t from, const struct vote_request *request,
                           const struct vote_reply *reply, uint64_t now_ms);
-/* Handle an append request. Takes ownership of the entries that it keeps, and sets their data and
- * batch to NULL. Send an accepting reply only once out->index is on disk, and only if the term is
+/* Handle an append request. Takes ownership of the entries that it keeps, and sets their data to
+ * NULL. Send an accepting reply only once out->index is on disk, and only if the term is
  * unchanged. Returns false if no reply should be sent; the leader will retry. */
 ALX_MUST_USE bool quorum_on_append(struct quorum *quorum, uint64_t from,
                                    const struct append_request *request, struct append_reply *out,

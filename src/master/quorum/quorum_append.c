@@ -218,7 +218,7 @@ enum alx_code quorum_propose(struct quorum *quorum, enum log_kind kind, void *da
 
 uint64_t quorum_propose_nothing(struct quorum *quorum)
 {
-    void *zeros = calloc(1, 8); /* libraft's segments cannot hold empty entries */
+    void *zeros = calloc(1, 8); /* peers reject empty entries */
     struct alx_error err;
 
     if (zeros == NULL ||
@@ -298,7 +298,7 @@ static bool append_entry(struct quorum *quorum, uint64_t index, struct log_entry
     if (journal_log_append(quorum->log, entry, &err) != ALX_OK) {
         return false;
     }
-    entry->data = entry->batch = NULL;
+    entry->data = NULL;
     return true;
 }
 

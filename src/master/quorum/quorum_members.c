@@ -1,6 +1,5 @@
 /* Packed: u8 1 | u64 count | for each: u64 id, address with its NUL, u8 role | zeros up to a
- * multiple of
- * 8. Little-endian. */
+ * multiple of 8. Little-endian. */
 #include "master/quorum/quorum_members.h"
 
 #include <stdio.h>
@@ -11,8 +10,8 @@
 #include "common/base/numbers.h"
 
 #define FORMAT 1u
-#define ROLE_STANDBY 0u /* RAFT_STANDBY */
-#define ROLE_VOTER 1u   /* RAFT_VOTER */
+#define ROLE_STANDBY 0u
+#define ROLE_VOTER 1u
 #define HEAD_BYTES 9u
 
 /* FNV-1a spreads short strings well. Masters whose ids collide are refused when they meet. */

@@ -1,5 +1,4 @@
-/* The cluster membership as stored in the Raft log. It uses libraft's configuration format, as do
- * formatting and checkpoint manifests. */
+/* The cluster membership, as stored in the Raft log and in checkpoint manifests. */
 #ifndef ALX_MASTER_QUORUM_MEMBERS_H
 #define ALX_MASTER_QUORUM_MEMBERS_H
 

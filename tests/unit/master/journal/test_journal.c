@@ -7,6 +7,7 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <signal.h>
@@ -25,7 +26,6 @@
 #include "common/base/limits.h"
 #include "common/base/log.h"
 #include "common/metrics/metrics.h"
-#include "master/journal/disk/journal_segments.h"
 #include "master/journal/journal.h"
 
 #define READY_MS 60000u
@@ -752,9 +752,8 @@ static void a_lost_first_checkpoint_falls_back_to_the_log(void **state)
 static void losing_all_checkpoints_is_data_loss_and_deletes_nothing(void **state)
 {
     struct alx_error err;
-    char path[512];
+    char path[512], aside[2][512], original[2][512];
     struct fixture f;
-    uint64_t files;
 
     (void)state;
     fixture_init(&f, "/tmp");
@@ -765,363 +764,202 @@ static void losing_all_checkpoints_is_data_loss_and_deletes_nothing(void **state
         must(journal_checkpoint(f.journal, NULL, &err), &err);
     }
     stop(&f);
-    files = count_files(f.folder, "raft", "");
     for (unsigned i = 0; i < 2; i++) {
         last_file(f.folder, "checkpoints", "checkpoint-", path, sizeof(path));
-        assert_true(path[0] != '\0');
-        assert_int_equal(unlink(path), 0);
+        (void)strcpy(original[i], path);
+        (void)snprintf(aside[i], sizeof(aside[i]), "%s/aside%u", f.folder, i);
+        assert_int_equal(rename(path, aside[i]), 0);
     }
     assert_int_equal(try_start(&f, &err), ALX_DATA_LOSS);
     assert_true(strlen(err.message) > 0);
     assert_int_equal(try_set_key(f.journal, 1, &err), ALX_UNAVAILABLE);
     stop(&f);
-    assert_int_equal(count_files(f.folder, "raft", ""), files);
+    assert_int_equal(rename(aside[1], original[1]), 0); /* the older one needs the whole log */
+    start(&f);
+    assert_int_equal(count_keys_from(&f, 0), 40);
+    stop(&f);
     fixture_remove(&f);
 }
 
-static void a_damaged_closed_segment_is_data_loss(void **state)
+/* Find the write-ahead log of a stopped journal, and return its size without trailing zeros. */
+static off_t find_wal(const struct fixture *f, char out[512])
+{
+    glob_t found;
+    uint8_t *data;
+    size_t bytes;
+    int fd;
+
+    (void)snprintf(out, 512, "%s/raft/*.log", f->folder);
+    assert_int_equal(glob(out, 0, NULL, &found), 0);
+    (void)snprintf(out, 512, "%s", found.gl_pathv[found.gl_pathc - 1]);
+    globfree(&found);
+    bytes = file_size(out);
+    data = malloc(bytes);
+    fd = open(out, O_RDONLY);
+    assert_int_equal(read(fd, data, bytes), bytes);
+    (void)close(fd);
+    while (bytes > 0 && data[bytes - 1] == 0) {
+        bytes--;
+    }
+    free(data);
+    return (off_t)bytes;
+}
+
+static void a_shortened_log_is_data_loss_until_the_operator_accepts_it(void **state)
 {
     struct alx_error err;
     char path[512];
     struct fixture f;
+    off_t bytes;
 
     (void)state;
     fixture_init(&f, "/tmp");
     format(&f);
     start(&f);
     set_keys(&f, 0, 50);
-    stop(&f); /* closes the segment */
-    last_file(f.folder, "raft", "0", path, sizeof(path));
-    flip_byte(path, (off_t)file_size(path) / 2);
+    stop(&f);
+    bytes = find_wal(&f, path);
+    assert_int_equal(truncate(path, bytes - 40), 0);
     assert_int_equal(try_start(&f, &err), ALX_DATA_LOSS);
     stop(&f);
-    flip_byte(path, (off_t)file_size(path) / 2);
+    (void)snprintf(path, sizeof(path), "%s/applied", f.folder);
+    assert_non_null(strstr(err.message, path));
+    assert_int_equal(unlink(path), 0);
     start(&f);
-    assert_int_equal(count_keys_from(&f, 0), 50);
+    assert_int_equal(count_keys_from(&f, 0), 49);
     stop(&f);
     fixture_remove(&f);
 }
 
-static void a_truncated_closed_segment_is_data_loss(void **state)
+static void a_journal_in_an_earlier_format_is_refused_with_advice(void **state)
 {
     struct alx_error err;
-    char path[512];
     struct fixture f;
+    char path[128];
+    int fd;
 
     (void)state;
     fixture_init(&f, "/tmp");
     format(&f);
-    start(&f);
-    set_keys(&f, 0, 50);
+    (void)snprintf(path, sizeof(path), "%s/identity", f.folder);
+    fd = open(path, O_WRONLY);
+    assert_int_equal(write(fd, "version=2", 9), 9);
+    (void)close(fd);
+    assert_int_equal(try_start(&f, &err), ALX_FAILED_PRECONDITION);
+    assert_non_null(strstr(err.message, "fsadmin backup"));
     stop(&f);
-    last_file(f.folder, "raft", "0", path, sizeof(path));
-    assert_int_equal(truncate(path, (off_t)file_size(path) - 40), 0);
-    assert_int_equal(try_start(&f, &err), ALX_DATA_LOSS);
+    format(&f);
+    start(&f);
     stop(&f);
     fixture_remove(&f);
 }
 
 /* ---------------------------------------------------------------- kill -9 */
 
-/* In a forked child, set one key after another until killed. Record each acknowledgement in shared
- * memory. */
-static void child_changes(struct fixture *f, _Atomic uint64_t *acknowledged, uint64_t first)
+/* Map the counter of acknowledged changes, which a child process shares through a file. */
+static _Atomic uint64_t *map_counter(const char *folder)
 {
-    struct alx_error err;
+    char path[128];
+    void *counter;
+    int fd;
 
-    if (try_start(f, &err) != ALX_OK) {
+    (void)snprintf(path, sizeof(path), "%s/acknowledged", folder);
+    fd = open(path, O_RDWR | O_CREAT, 0600);
+    assert_int_equal(ftruncate(fd, 8), 0);
+    counter = mmap(NULL, 8, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    assert_true(counter != MAP_FAILED);
+    (void)close(fd);
+    return counter;
+}
+
+/* In a child process, set one key after another until killed. */
+static _Noreturn void run_child(const char *folder, const char *checkpoint_entries)
+{
+    _Atomic uint64_t *acknowledged = map_counter(folder);
+    struct fixture f = {0};
+
+    journal_options_init(&f.options);
+    f.options.folder = folder;
+    f.options.address = "127.0.0.1:19200";
+    f.options.checkpoint_entries = strtoull(checkpoint_entries, NULL, 10);
+    start(&f);
+    for (;;) {
+        set_key(&f, atomic_load(acknowledged));
+        atomic_fetch_add(acknowledged, 1);
+    }
+}
+
+/* Kill a child after at least @changes more changes, and return the total acknowledged. The child
+ * executes this program again, because a plain fork would lack RocksDB's threads. */
+static uint64_t crash_after(struct fixture *f, uint64_t changes, const char *checkpoint_entries)
+{
+    _Atomic uint64_t *acknowledged = map_counter(f->folder);
+    uint64_t wanted = atomic_load(acknowledged) + changes, total;
+    uint64_t end = clock_mono_ms(clock_real()) + READY_MS;
+    pid_t pid = fork();
+    int status;
+
+    assert_true(pid >= 0);
+    if (pid == 0) {
+        (void)execl("/proc/self/exe", "test_journal", f->folder, checkpoint_entries, NULL);
         _exit(2);
     }
-    while (journal_phase(f->journal) != JOURNAL_LEADER) {
-        (void)usleep(1000);
+    while (atomic_load(acknowledged) < wanted && clock_mono_ms(clock_real()) < end) {
+        (void)usleep(200);
     }
-    for (uint64_t i = first;; i++) {
-        if (try_set_key(f->journal, i, &err) != ALX_OK) {
-            _exit(3);
-        }
-        atomic_store(acknowledged, i + 1);
-    }
+    assert_int_equal(kill(pid, SIGKILL), 0);
+    assert_int_equal(waitpid(pid, &status, 0), pid);
+    assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL);
+    total = atomic_load(acknowledged);
+    assert_true(total >= wanted);
+    (void)munmap((void *)(uintptr_t)acknowledged, 8);
+    return total;
 }
 
 static void every_acknowledged_change_survives_kill_9(void **state)
 {
-    _Atomic uint64_t *acknowledged =
-        mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     struct fixture f;
 
     (void)state;
-    assert_true(acknowledged != MAP_FAILED);
     fixture_init(&f, "/tmp");
-    f.options.checkpoint_entries = 70; /* kills hit checkpoints too */
     format(&f);
     for (unsigned round = 0; round < 6; round++) {
-        uint64_t from = atomic_load(acknowledged);
-        uint64_t end = clock_mono_ms(clock_real()) + READY_MS;
-        int status;
-        pid_t pid = fork();
+        uint64_t acknowledged = crash_after(&f, 100 + round * 17, "70"); /* also in checkpoints */
 
-        assert_true(pid >= 0);
-        if (pid == 0) {
-            child_changes(&f, acknowledged, from);
-        }
-        while (atomic_load(acknowledged) < from + 100 + round * 17) {
-            assert_true(clock_mono_ms(clock_real()) < end);
-            (void)usleep(200);
-        }
-        assert_int_equal(kill(pid, SIGKILL), 0);
-        assert_int_equal(waitpid(pid, &status, 0), pid);
-        assert_true(WIFSIGNALED(status));
         start(&f);
-        from = count_keys_from(&f, 0);
-        assert_in_range(from, atomic_load(acknowledged), atomic_load(acknowledged) + 1);
-        atomic_store(acknowledged, from);
+        assert_in_range(count_keys_from(&f, 0), acknowledged, acknowledged + 1);
         stop(&f);
     }
-    (void)munmap((void *)(uintptr_t)acknowledged, 4096);
     fixture_remove(&f);
 }
 
-/* Crash a child process so that it leaves an open segment behind. */
-static void crash_with_open_segment(struct fixture *f, uint64_t changes)
-{
-    _Atomic uint64_t *acknowledged =
-        mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    pid_t pid;
-
-    assert_true(acknowledged != MAP_FAILED);
-    pid = fork();
-    assert_true(pid >= 0);
-    if (pid == 0) {
-        child_changes(f, acknowledged, 0);
-    }
-    while (atomic_load(acknowledged) < changes) {
-        (void)usleep(200);
-    }
-    assert_int_equal(kill(pid, SIGKILL), 0);
-    assert_int_equal(waitpid(pid, NULL, 0), pid);
-    (void)munmap((void *)(uintptr_t)acknowledged, 4096);
-}
-
-/* Find the first open segment that contains data. */
-static void find_used_open_segment(struct fixture *f, char *out, size_t out_bytes, off_t *out_used)
-{
-    for (unsigned number = 1; number < 100; number++) {
-        uint8_t *data;
-        size_t used;
-        int fd;
-
-        (void)snprintf(out, out_bytes, "%s/raft/open-%u", f->folder, number);
-        fd = open(out, O_RDONLY);
-        if (fd < 0) {
-            continue;
-        }
-        used = (size_t)file_size(out);
-        data = malloc(used + 1);
-        assert_non_null(data);
-        assert_int_equal(read(fd, data, used), (ssize_t)used);
-        (void)close(fd);
-        while (used > 0 && data[used - 1] == 0) {
-            used--;
-        }
-        free(data);
-        if (used > 0) {
-            *out_used = (off_t)used;
-            return;
-        }
-    }
-    fail_msg("no open segment is in use");
-}
-
-static void a_torn_last_write_is_discarded(void **state)
-{
-    char path[512];
-    struct fixture f;
-    uint64_t before;
-    off_t used;
-
-    (void)state;
-    fixture_init(&f, "/tmp");
-    format(&f);
-    crash_with_open_segment(&f, 60);
-    find_used_open_segment(&f, path, sizeof(path), &used);
-    flip_byte(path, used - 1); /* in the last batch */
-    start(&f);
-    before = count_keys_from(&f, 0);
-    assert_true(before >= 59);
-    set_key(&f, before);
-    stop(&f);
-    start(&f);
-    assert_int_equal(count_keys_from(&f, 0), before + 1);
-    stop(&f);
-    fixture_remove(&f);
-}
-
-/* The second sector of a new segment's first write reached the disk, the first one did not. */
-static void a_segment_without_its_first_bytes_is_a_torn_one(void **state)
-{
-    static uint8_t sectors[1024];
-    char path[512];
-    struct fixture f;
-    int fd;
-
-    (void)state;
-    fixture_init(&f, "/tmp");
-    format(&f);
-    start(&f);
-    set_keys(&f, 0, 10);
-    stop(&f);
-    memset(sectors + 512, 0x5a, 512);
-    (void)snprintf(path, sizeof(path), "%s/raft/open-1", f.folder);
-    fd = open(path, O_WRONLY | O_CREAT | O_EXCL, 0600);
-    assert_true(fd >= 0);
-    assert_int_equal(write(fd, sectors, sizeof(sectors)), sizeof(sectors));
-    assert_int_equal(ftruncate(fd, 16 << 20), 0);
-    (void)close(fd);
-    start(&f);
-    assert_int_equal(count_keys_from(&f, 0), 10);
-    set_key(&f, 10);
-    stop(&f);
-    fixture_remove(&f);
-}
-
-static void damage_before_the_last_write_of_an_open_segment_is_data_loss(void **state)
+static void damage_is_data_loss_unless_it_is_in_the_last_write(void **state)
 {
     struct alx_error err;
     char path[512];
     struct fixture f;
+    uint64_t count;
     off_t used;
 
     (void)state;
     fixture_init(&f, "/tmp");
     format(&f);
-    crash_with_open_segment(&f, 60);
-    find_used_open_segment(&f, path, sizeof(path), &used);
-    flip_byte(path, used / 2);
+    count = crash_after(&f, 60, "1000000");
+    (void)snprintf(path, sizeof(path), "%s/applied", f.folder);
+    assert_int_equal(unlink(path), 0); /* a power failure can lose it */
+    used = find_wal(&f, path);
+    flip_byte(path, used - 1000);
     assert_int_equal(try_start(&f, &err), ALX_DATA_LOSS);
     stop(&f);
-    /* the failed start changed nothing, so undoing the damage is enough */
-    flip_byte(path, used / 2);
+    flip_byte(path, used - 1000); /* the failed start changed nothing */
+    flip_byte(path, used - 1);
     start(&f);
-    assert_true(count_keys_from(&f, 0) >= 60);
-    stop(&f);
-    fixture_remove(&f);
-}
-
-/* Create an empty open segment. libraft preallocates two of them. */
-static void make_unused_segment(struct fixture *f)
-{
-    char path[128];
-    int fd;
-
-    (void)snprintf(path, sizeof(path), "%s/raft/open-1", f->folder);
-    fd = open(path, O_WRONLY | O_CREAT | O_EXCL, 0600);
-    assert_true(fd >= 0);
-    assert_int_equal(ftruncate(fd, 16 << 20), 0);
-    (void)close(fd);
-}
-
-static void run_in(const struct fixture *f, const char *command)
-{
-    char line[512];
-
-    (void)snprintf(line, sizeof(line), "cd %s/raft && %s", f->folder, command);
-    assert_int_equal(system(line), 0);
-}
-
-/* The manifest of a checkpoint from the leader exists, but the log that it replaces has not been
- * removed yet. */
-static void a_crash_during_checkpoint_install_is_recoverable(void **state)
-{
-    struct alx_error err;
-    struct fixture f;
-
-    (void)state;
-    fixture_init(&f, "/tmp");
-    format(&f);
-    start(&f);
-    set_keys(&f, 0, 20);
-    stop(&f);
-    run_in(&f, "mkdir ../old && cp 0* ../old");
-    start(&f);
-    set_keys(&f, 20, 20);
-    must(journal_checkpoint(f.journal, NULL, &err), &err);
-    stop(&f);
-    run_in(&f, "rm 0* && mv ../old/* .");
-    make_unused_segment(&f);
-    start(&f);
-    assert_int_equal(count_keys_from(&f, 0), 40);
-    stop(&f);
-    crash_with_open_segment(&f, 60); /* entries after the checkpoint keep their indexes */
-    start(&f);
-    assert_true(count_keys_from(&f, 0) >= 60);
-    stop(&f);
-    fixture_remove(&f);
-}
-
-static bool count_down(void *context, const struct journal_segment_entry *entry)
-{
-    unsigned *left = context;
-
-    (void)entry;
-    return (*left)-- > 0;
-}
-
-/* Reproduce the first step of libraft's truncation: copy the first @count entries of the newest
- * segment to a new file. The file is put in the journal's folder for now. */
-static void copy_segment_prefix(struct fixture *f, unsigned count)
-{
-    unsigned long long first, last;
-    char path[512], shorter[512];
-    uint8_t *data;
-    size_t bytes;
-    FILE *file;
-
-    last_file(f->folder, "raft", "0", path, sizeof(path));
-    assert_int_equal(sscanf(strrchr(path, '/'), "/%llu-%llu", &first, &last), 2);
-    bytes = file_size(path);
-    data = malloc(bytes);
-    assert_non_null(data);
-    file = fopen(path, "re");
-    assert_int_equal(fread(data, 1, bytes, file), bytes);
-    (void)fclose(file);
-    (void)snprintf(shorter, sizeof(shorter), "%s/%016llu-%016llu", f->folder, first,
-                   first + count - 1);
-    file = fopen(shorter, "we");
-    assert_non_null(file);
-    bytes = journal_segment_walk(data, bytes, count_down, &count);
-    assert_int_equal(fwrite(data, 1, bytes, file), bytes);
-    assert_int_equal(fclose(file), 0);
-    free(data);
-}
-
-static void a_crash_during_log_truncation_is_recoverable(void **state)
-{
-    struct journal_end end;
-    struct alx_error err;
-    struct fixture f;
-    uint64_t kept;
-
-    (void)state;
-    fixture_init(&f, "/tmp");
-    format(&f);
-    start(&f);
-    set_keys(&f, 0, 20);
-    stop(&f);
-    copy_segment_prefix(&f, 10);
-    start(&f);
-    set_keys(&f, 20, 20); /* in another segment */
-    stop(&f);
-    run_in(&f, "mv ../0* . && rm ../applied"); /* truncated entries were never applied */
-    make_unused_segment(&f);
-    must(journal_find_end(f.folder, &end, &err), &err);
-    assert_int_equal(end.index, 11); /* the first segment holds one entry */
-    start(&f);
-    kept = count_keys_from(&f, 0);
-    assert_in_range(kept, 8, 10); /* some entries are the leader's own */
-    set_keys(&f, kept, 30);
+    assert_in_range(count_keys_from(&f, 0), count - 1, count);
+    count = count_keys_from(&f, 0);
+    set_key(&f, count);
     stop(&f);
     start(&f);
-    assert_int_equal(count_keys_from(&f, 0), kept + 30);
+    assert_int_equal(count_keys_from(&f, 0), count + 1);
     stop(&f);
     fixture_remove(&f);
 }
@@ -1203,7 +1041,7 @@ static void changes_are_refused_while_disk_space_is_low(void **state)
     (void)rmdir(mount_point);
 }
 
-/* The free space check is disabled, so libraft itself hits the full disk. */
+/* The free space check is disabled, so RocksDB itself hits the full disk. */
 static void a_full_disk_loses_nothing_that_was_acknowledged(void **state)
 {
     enum { VALUE = 60000, COUNT = 100000 };
@@ -1364,7 +1202,7 @@ static void phases_are_reported_in_order(void **state)
     fixture_remove(&f);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(changes_survive_a_restart),
@@ -1384,14 +1222,10 @@ int main(void)
         cmocka_unit_test(a_damaged_checkpoint_falls_back_to_the_previous_one),
         cmocka_unit_test(a_lost_first_checkpoint_falls_back_to_the_log),
         cmocka_unit_test(losing_all_checkpoints_is_data_loss_and_deletes_nothing),
-        cmocka_unit_test(a_damaged_closed_segment_is_data_loss),
-        cmocka_unit_test(a_truncated_closed_segment_is_data_loss),
+        cmocka_unit_test(a_shortened_log_is_data_loss_until_the_operator_accepts_it),
+        cmocka_unit_test(a_journal_in_an_earlier_format_is_refused_with_advice),
         cmocka_unit_test(every_acknowledged_change_survives_kill_9),
-        cmocka_unit_test(a_torn_last_write_is_discarded),
-        cmocka_unit_test(a_segment_without_its_first_bytes_is_a_torn_one),
-        cmocka_unit_test(damage_before_the_last_write_of_an_open_segment_is_data_loss),
-        cmocka_unit_test(a_crash_during_checkpoint_install_is_recoverable),
-        cmocka_unit_test(a_crash_during_log_truncation_is_recoverable),
+        cmocka_unit_test(damage_is_data_loss_unless_it_is_in_the_last_write),
         cmocka_unit_test(changes_are_refused_while_disk_space_is_low),
         cmocka_unit_test(a_full_disk_loses_nothing_that_was_acknowledged),
         cmocka_unit_test(a_write_that_fails_after_a_checkpoint_loads_nothing),
@@ -1400,5 +1234,8 @@ int main(void)
     };
 
     log_set_level(LOG_LEVEL_OFF);
+    if (argc == 3) {
+        run_child(argv[1], argv[2]);
+    }
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,9 @@
 /* Several masters' journals in one process, over real disks and loopback connections. */
 #include "journal_cluster.h"
 
+#include <dlfcn.h>
+#include <rocksdb/c.h>
+
 static void three_masters_elect_a_leader_and_converge(void **state)
 {
     struct cluster cluster;
@@ -73,20 +76,19 @@ static void a_member_missing_a_change_for_seconds_is_late(void **state)
     cluster_end(&cluster);
 }
 
-/* unlink() of segments below this folder is slow. */
-static _Atomic(const char *) slow_folder;
-static _Atomic bool removing;
+static _Atomic bool truncating;
 
-int unlink(const char *path)
+/* Intercept the log's truncation and make it slow. */
+void rocksdb_writebatch_delete_range_cf(rocksdb_writebatch_t *batch,
+                                        rocksdb_column_family_handle_t *family, const char *from,
+                                        size_t from_bytes, const char *to, size_t to_bytes)
 {
-    const char *folder = atomic_load(&slow_folder);
+    __typeof__(&rocksdb_writebatch_delete_range_cf) real = dlsym(RTLD_NEXT, __func__);
 
-    if (folder != NULL && strncmp(path, folder, strlen(folder)) == 0 &&
-        strstr(path, "/raft/0") != NULL) {
-        atomic_store(&removing, true);
+    if (!atomic_exchange(&truncating, true)) {
         (void)usleep(300000);
     }
-    return unlinkat(AT_FDCWD, path, 0);
+    real(batch, family, from, from_bytes, to, to_bytes);
 }
 
 /* Entries that only the old leader has are truncated when it returns. */
@@ -123,11 +125,10 @@ static void a_master_can_stop_during_log_truncation(void **state)
         }
     }
     set_keys(&cluster, 20);
-    atomic_store(&slow_folder, old->folder);
+    atomic_store(&truncating, false);
     start(old);
-    WAIT_FOR(atomic_load(&removing));
+    WAIT_FOR(atomic_load(&truncating));
     stop(old);
-    atomic_store(&slow_folder, NULL);
     start(old);
     must_agree(&cluster);
     cluster_end(&cluster);

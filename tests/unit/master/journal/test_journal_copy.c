@@ -1,8 +1,8 @@
 /* Exporting, importing, dumping and rescuing a journal's state. */
 #include "namespace_fixture.h"
 
-#include <dirent.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <limits.h>
@@ -318,7 +318,7 @@ static void an_export_can_be_imported(void **state)
 struct lines {
     char *text;
     size_t bytes;
-    unsigned inodes, commands, torn;
+    unsigned inodes, commands;
     uint64_t last_index;
 };
 
@@ -330,7 +330,6 @@ static void count_lines(struct lines *lines)
         assert_non_null(json);
         lines->inodes += json_object_get(json, "inode") != NULL;
         lines->commands += json_object_get(json, "command") != NULL;
-        lines->torn += json_object_get(json, "torn") != NULL;
         if (json_object_get(json, "index") != NULL) {
             lines->last_index = (uint64_t)json_integer_value(json_object_get(json, "index"));
         }
@@ -381,34 +380,13 @@ static void a_stopped_journal_is_dumped_as_json(void **state)
     fixture_end(&f);
 }
 
-/* Find a closed segment that holds more than one entry. */
-static void find_segment(const struct fixture *f, char *out, size_t out_bytes)
-{
-    char folder[80];
-    const struct dirent *entry;
-    DIR *directory;
-
-    (void)snprintf(folder, sizeof(folder), "%s/raft", f->folder);
-    directory = opendir(folder);
-    assert_non_null(directory);
-    out[0] = '\0';
-    while ((entry = readdir(directory)) != NULL) {
-        unsigned long long first, last;
-
-        if (sscanf(entry->d_name, "%llu-%llu", &first, &last) == 2 && last > first) {
-            (void)snprintf(out, out_bytes, "%s/%s", folder, entry->d_name);
-        }
-    }
-    (void)closedir(directory);
-    assert_true(out[0] != '\0');
-}
-
 static void a_damaged_journal_is_dumped_up_to_the_damage(void **state)
 {
     struct fixture f;
     struct lines lines;
     struct alx_error err;
-    char path[400], byte;
+    char pattern[96], byte;
+    glob_t found;
     int fd;
 
     (void)state;
@@ -416,14 +394,16 @@ static void a_damaged_journal_is_dumped_up_to_the_damage(void **state)
     for (unsigned i = 0; i < 50; i++) {
         must(try_set_key(&f, "value", &err), &err);
     }
-    stop(&f); /* closes the segment */
+    stop(&f);
     must(dump(&f, 0, &lines, &err), &err);
     assert_int_equal(lines.commands, 50);
-    find_segment(&f, path, sizeof(path));
-    fd = open(path, O_RDWR);
-    assert_int_equal(pread(fd, &byte, 1, 3000), 1);
+    (void)snprintf(pattern, sizeof(pattern), "%s/raft/*.log", f.folder);
+    assert_int_equal(glob(pattern, 0, NULL, &found), 0);
+    fd = open(found.gl_pathv[0], O_RDWR);
+    globfree(&found);
+    assert_int_equal(pread(fd, &byte, 1, lseek(fd, -2000, SEEK_END)), 1);
     byte ^= 1;
-    assert_int_equal(pwrite(fd, &byte, 1, 3000), 1);
+    assert_int_equal(write(fd, &byte, 1), 1);
     (void)close(fd);
     assert_int_equal(dump(&f, 0, &lines, &err), ALX_DATA_LOSS);
     assert_non_null(strstr(err.message, "are missing"));
