@@ -27,6 +27,7 @@ STEP_S = 0.2
 
 
 def measure(kills):
+    """Return the pauses in seconds, and the number of acknowledged changes."""
     folder = Path(tempfile.mkdtemp(prefix="alluxd-failover-"))
     nodes = []
 
@@ -41,12 +42,11 @@ def measure(kills):
             for _ in range(kills):
                 time.sleep(0.5)
                 pauses.append(masters.kill_leader(writers))
-        print(f"{writers.check()} changes were acknowledged, and none was lost")
+        return pauses, writers.check()
     finally:
         for node in nodes:
             node.close()
         shutil.rmtree(folder)
-    return pauses
 
 
 def histogram(pauses):
@@ -75,7 +75,8 @@ def draw(pauses, title):
 def main():
     if len(sys.argv) not in (2, 3) or not sys.argv[1].isdigit():
         sys.exit(__doc__)
-    pauses = measure(int(sys.argv[1]))
+    pauses, changes = measure(int(sys.argv[1]))
+    print(f"{changes} changes were acknowledged, and none was lost")
     if len(sys.argv) == 3:
         with open(sys.argv[2], "a+", encoding="ascii") as file:
             file.writelines(f"{pause:.3f}\n" for pause in pauses)
