@@ -73,15 +73,28 @@ uint32_t crc32c_portable(uint32_t crc, const void *data, size_t bytes)
 
 #if defined(__x86_64__)
 #include <immintrin.h>
+#define CRC_TARGET "sse4.2"
+#define CRC_SUPPORTED() __builtin_cpu_supports("sse4.2")
+#define CRC_WORD(crc, word) _mm_crc32_u64(crc, word)
+#define CRC_BYTE(crc, byte) _mm_crc32_u8((uint32_t)(crc), byte)
+#elif defined(__aarch64__)
+#include <arm_acle.h>
+#include <sys/auxv.h>
+#define CRC_TARGET "+crc" /* optional before ARMv8.1 */
+#define CRC_SUPPORTED() ((getauxval(AT_HWCAP) & HWCAP_CRC32) != 0)
+#define CRC_WORD(crc, word) __crc32cd((uint32_t)(crc), word)
+#define CRC_BYTE(crc, byte) __crc32cb((uint32_t)(crc), byte)
+#endif
 
+#ifdef CRC_TARGET
 static uint32_t shift_lane(uint32_t crc)
 {
     return shift_table[0][crc & 0xff] ^ shift_table[1][crc >> 8 & 0xff] ^
            shift_table[2][crc >> 16 & 0xff] ^ shift_table[3][crc >> 24];
 }
 
-__attribute__((target("sse4.2"))) static uint32_t crc32c_hardware(uint32_t crc, const uint8_t *at,
-                                                                  size_t bytes)
+__attribute__((target(CRC_TARGET))) static uint32_t crc32c_hardware(uint32_t crc, const uint8_t *at,
+                                                                    size_t bytes)
 {
     uint64_t a = (uint32_t)~crc, b, c, x, y, z;
 
@@ -91,9 +104,9 @@ __attribute__((target("sse4.2"))) static uint32_t crc32c_hardware(uint32_t crc, 
             memcpy(&x, at + i, 8);
             memcpy(&y, at + LANE_BYTES + i, 8);
             memcpy(&z, at + 2 * LANE_BYTES + i, 8);
-            a = _mm_crc32_u64(a, x);
-            b = _mm_crc32_u64(b, y);
-            c = _mm_crc32_u64(c, z);
+            a = CRC_WORD(a, x);
+            b = CRC_WORD(b, y);
+            c = CRC_WORD(c, z);
         }
         a = shift_lane(shift_lane((uint32_t)a) ^ (uint32_t)b) ^ (uint32_t)c;
         at += 3 * LANE_BYTES;
@@ -101,17 +114,17 @@ __attribute__((target("sse4.2"))) static uint32_t crc32c_hardware(uint32_t crc, 
     }
     for (; bytes >= 8; bytes -= 8, at += 8) {
         memcpy(&x, at, 8);
-        a = _mm_crc32_u64(a, x);
+        a = CRC_WORD(a, x);
     }
     for (; bytes > 0; bytes--, at++) {
-        a = _mm_crc32_u8((uint32_t)a, *at);
+        a = CRC_BYTE(a, *at);
     }
     return ~(uint32_t)a;
 }
 
 uint32_t crc32c(uint32_t crc, const void *data, size_t bytes)
 {
-    if (!__builtin_cpu_supports("sse4.2")) {
+    if (!CRC_SUPPORTED()) {
         return crc32c_portable(crc, data, bytes);
     }
     (void)pthread_once(&once, init_tables);
