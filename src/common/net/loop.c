@@ -38,7 +38,7 @@ static _Thread_local const struct loop *current;
 /* Run all queued tasks. Returns true if there were any. */
 static bool drain(struct loop *loop)
 {
-    struct loop_task *newest = atomic_exchange_explicit(&loop->inbox, NULL, memory_order_acquire);
+    struct loop_task *newest = atomic_exchange_explicit(&loop->inbox, NULL, memory_order_acq_rel);
     struct loop_task *oldest = NULL;
 
     while (newest != NULL) {
@@ -206,10 +206,12 @@ void loop_post(struct loop *loop, struct loop_task *task)
 
     atomic_fetch_add_explicit(&loop->senders, 1, memory_order_acquire);
     newest = atomic_load_explicit(&loop->inbox, memory_order_relaxed);
+    /* Acquire pairs with drain(). uv_async_send() begins with a relaxed load of its pending flag,
+     * and a stale value would lose the wakeup on a weakly ordered CPU. */
     do {
         task->next = newest;
     } while (!atomic_compare_exchange_weak_explicit(&loop->inbox, &newest, task,
-                                                    memory_order_release, memory_order_relaxed));
+                                                    memory_order_acq_rel, memory_order_relaxed));
     if (newest == NULL) {
         (void)uv_async_send(&loop->doorbell); /* fails on a handle of another kind only */
     }

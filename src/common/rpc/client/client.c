@@ -114,9 +114,10 @@ void client_loop_send(struct client_loop *cl, struct rpc_op *op)
 {
     struct rpc_op *newest = atomic_load_explicit(&cl->inbox, memory_order_relaxed);
 
+    /* Acquire pairs with drain_inbox(), so that wake_loop() sees wake_posted cleared. */
     do {
         op->next = newest;
-    } while (!atomic_compare_exchange_weak_explicit(&cl->inbox, &newest, op, memory_order_release,
+    } while (!atomic_compare_exchange_weak_explicit(&cl->inbox, &newest, op, memory_order_acq_rel,
                                                     memory_order_relaxed));
     if (newest == NULL && !(loop_is_current(cl->loop) && cl->in_turn)) {
         wake_loop(cl);
