@@ -60,6 +60,12 @@ struct command { /* fuse_uring_cmd_req */
     uint8_t padding[6];
 };
 
+/* io_uring_sqe with IORING_SETUP_SQE128: the command extends past the declared end. */
+struct __attribute__((may_alias)) wide_entry {
+    uint8_t head[offsetof(struct io_uring_sqe, cmd)];
+    struct command command;
+};
+
 /* --- Types --- */
 
 /* Each thread has one slot. Its memory holds the header, a contiguous copy of the request if that
@@ -136,7 +142,7 @@ static void submit_request(struct slot *slot, unsigned operation)
         entry->addr = (uint64_t)(uintptr_t)slot->parts;
         entry->len = 2;
     }
-    memcpy((uint8_t *)entry + offsetof(struct io_uring_sqe, cmd), &command, sizeof(command));
+    ((struct wide_entry *)entry)->command = command;
 }
 
 static void submit_stop(struct slot *slot)

@@ -12,6 +12,9 @@
 #include "common/base/log.h"
 #include "common/base/map.h"
 
+/* Expat 2.9 deprecates XML_GetCurrentLineNumber(), but older versions lack its successor. */
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+
 #define ARENA_BYTES_MAX (16u << 20)
 #define FILE_BYTES_MAX (4 << 20) /* hdfs-default.xml, with every property, is 0.3 MB */
 #define KEY_BYTES_MAX 512u

@@ -15,6 +15,9 @@
 
 #include "common/http/text.h"
 
+/* Expat 2.9 deprecates XML_GetCurrentByteIndex(), but older versions lack its successor. */
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+
 #define DEPTH_MAX 16u
 #define NAME_BYTES 64u
 #define MASK "\xef\xb7\x90" /* U+FDD0, a noncharacter reserved for internal use */
