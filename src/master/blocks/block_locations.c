@@ -191,8 +191,9 @@ static struct entry *table_new(size_t capacity)
     if (bytes >= HUGE_BYTES) {
         (void)madvise(table, bytes, MADV_HUGEPAGE); /* only an optimisation */
     }
-    /* Linux 5.14; older kernels fault on demand */
+#ifdef MADV_POPULATE_WRITE /* glibc 2.35 and Linux 5.14; older ones fault on demand */
     (void)madvise(table, bytes, MADV_POPULATE_WRITE);
+#endif
     return table;
 }
 

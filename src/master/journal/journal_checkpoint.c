@@ -14,8 +14,8 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/pidfd.h>
 #include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -79,7 +79,8 @@ static enum alx_code start_child(struct journal *journal, uint64_t index, struct
     }
     (void)close(ends[1]);
     journal->child_pipe = ends[0];
-    journal->child_fd = pidfd_open(journal->child, 0); /* on failure, closing waits for the child */
+    /* On failure, closing waits for the child. */
+    journal->child_fd = (int)syscall(SYS_pidfd_open, journal->child, 0);
     return ALX_OK;
 }
 
@@ -313,7 +314,7 @@ void journal_maybe_checkpoint(struct journal *journal)
 void journal_abandon_checkpoint(struct journal *journal)
 {
     if (journal->child_fd >= 0) {
-        (void)pidfd_send_signal(journal->child_fd, SIGKILL, NULL, 0);
+        (void)syscall(SYS_pidfd_send_signal, journal->child_fd, SIGKILL, NULL, 0);
     }
     namespace_thaw(journal->ns);
     atomic_store(&journal->clean_at_once, true);

@@ -67,8 +67,9 @@ static void *run_prefault(void *context)
             continue;
         }
         pthread_mutex_unlock(&prefault->mutex);
-        /* On failure the pages are faulted in on first use. */
+#ifdef MADV_POPULATE_WRITE /* glibc 2.35; otherwise the pages are faulted in on first use */
         (void)madvise(wanted, HUGE_PAGE_BYTES, MADV_POPULATE_WRITE);
+#endif
         pthread_mutex_lock(&prefault->mutex);
     }
     pthread_mutex_unlock(&prefault->mutex);

@@ -18,7 +18,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/pidfd.h>
+#include <sys/syscall.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -75,7 +75,7 @@ static void find_process(struct orphan *orphan, int socket)
     orphan->unseen =
         getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &peer, &bytes) != 0 || peer.pid <= 0;
     if (!orphan->unseen) {
-        orphan->process = pidfd_open(peer.pid, 0);
+        orphan->process = (int)syscall(SYS_pidfd_open, peer.pid, 0);
         orphan->unseen = orphan->process < 0 && errno != ESRCH;
     }
 }
