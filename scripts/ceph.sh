@@ -253,6 +253,7 @@ dir=$(realpath -m -- "$2")
 [[ $dir =~ ^[A-Za-z0-9/._+-]{1,80}$ ]] || fail "$dir: the path must be at most 80 characters from A-Z a-z 0-9 / . _ + -"
 [ ! -d "$dir" ] || [ -e "$dir/lock" ] || [ -z "$(ls -A "$dir")" ] || fail "$dir contains unrelated files"
 unset CEPH_ARGS CEPH_CONF CEPH_KEYRING
+cd / # Debian 13's OSD looks for its object classes in lib/..., a relative path
 if [ "$1" = start ]; then
     mkdir -p "$dir"
     exec 9>"$dir/lock"
