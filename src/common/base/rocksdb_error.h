@@ -2,11 +2,22 @@
 #ifndef ALX_BASE_ROCKSDB_ERROR_H
 #define ALX_BASE_ROCKSDB_ERROR_H
 
+#include <rocksdb/c.h>
+
+#include "common/base/assert.h"
 #include "common/base/status.h"
 
-/* Value for rocksdb_options_set_info_log_level() above the highest level (5), to disable logging.
- * RocksDB fails an assertion if it writes to its log after the disk has been full. */
-#define ROCKSDB_LOG_NOTHING 6
+/* Disable RocksDB's info log: RocksDB fails an assertion if it writes to it after the disk has been
+ * full. Only a level above the highest (5) does that. RocksDB cannot name that level in its OPTIONS
+ * file, which we do not need, and version 9 would refuse to open the database for that reason. */
+static inline void alx_silence_rocksdb(rocksdb_options_t *options)
+{
+    char *text = NULL;
+
+    rocksdb_get_options_from_string(options, "fail_if_options_file_error=false", options, &text);
+    ALX_ASSERT(text == NULL);
+    rocksdb_options_set_info_log_level(options, 6);
+}
 
 /* Set @err to "<what>: <text>" and free @text. DATA_LOSS: corrupt files. RESOURCE_EXHAUSTED (posix
  * ENOSPC): the disk is full. UNAVAILABLE: I/O error. */

@@ -108,7 +108,7 @@ static enum alx_code open_rocks(struct log_db *db, enum open_mode mode, struct a
     char *text = NULL;
 
     rocksdb_get_options_from_string(options, settings, options, &text);
-    rocksdb_options_set_info_log_level(options, ROCKSDB_LOG_NOTHING);
+    alx_silence_rocksdb(options);
     rocksdb_options_set_create_if_missing(options, mode == OPEN_CREATE);
     rocksdb_options_set_create_missing_column_families(options, mode == OPEN_CREATE);
     if (text == NULL && mode == OPEN_READ) {
@@ -550,7 +550,7 @@ static enum alx_code probe_disk(const char *folder, struct alx_error *err)
                : alx_fail(err, ALX_UNAVAILABLE, "writing to %s: %s", folder, strerror(error));
 }
 
-/* RocksDB cannot save its options with ROCKSDB_LOG_NOTHING, and 7.8 keeps each partial file. */
+/* RocksDB cannot save its options (see alx_silence_rocksdb()), and 7.8 keeps each partial file. */
 static void remove_partial_options(const char *folder)
 {
     DIR *directory = opendir(folder);

@@ -72,7 +72,7 @@ static rocksdb_options_t *make_options(const struct metastore_rocks_options *wan
     rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
     rocksdb_options_set_keep_log_file_num(options, 2);
     rocksdb_options_set_max_log_file_size(options, 1u << 20);
-    rocksdb_options_set_info_log_level(options, ROCKSDB_LOG_NOTHING);
+    alx_silence_rocksdb(options);
     rocksdb_options_set_stats_dump_period_sec(options, 0);
     rocksdb_options_set_stats_persist_period_sec(options, 0);
     rocksdb_options_set_bytes_per_sync(options, 1u << 20);

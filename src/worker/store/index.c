@@ -45,7 +45,7 @@ static rocksdb_options_t *make_options(void)
     rocksdb_options_set_max_total_wal_size(options, LOG_BYTES);
     rocksdb_options_set_keep_log_file_num(options, 2);
     rocksdb_options_set_max_log_file_size(options, 1u << 20);
-    rocksdb_options_set_info_log_level(options, ROCKSDB_LOG_NOTHING);
+    alx_silence_rocksdb(options);
     /* checksums do not compress */
     rocksdb_options_set_compression(options, rocksdb_no_compression);
     rocksdb_block_based_options_set_block_cache(table, cache);
