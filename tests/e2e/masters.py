@@ -96,12 +96,9 @@ class Masters:
         leader = self.wait_for_leader()
         leader.master.kill()
         killed_at = time.monotonic()
-        time.sleep(0.05)  # let in-flight replies arrive
-        before = len(writers.done_at)
-        wait_until(lambda: len(writers.done_at) > before, "changes resume", pause_s=0.005)
-        pause = writers.done_at[before] - killed_at
+        resumed_at = wait_until(lambda: writers.first_done(after=killed_at), "changes resume")
         leader.start_master()
-        return pause
+        return resumed_at - killed_at
 
     def channel(self, user="root"):
         return Channel(self.wait_for_leader().master_address, user)
@@ -115,7 +112,7 @@ class Writers:
         self.masters = masters
         self.stop = threading.Event()
         self.made = [[] for _ in range(count)]
-        self.done_at = []  # time of every acknowledgement
+        self.times = []  # (sent, acknowledged) for the successful attempt of every change
         self.failed = []
         self.threads = [threading.Thread(target=self.run, args=(n,)) for n in range(count)]
 
@@ -143,6 +140,7 @@ class Writers:
             for _ in range(2000):
                 try:
                     channel = channel or self.connect()
+                    sent_at = time.monotonic()
                     channel.call("FileSystemMasterClientService", "CreateDirectory", path=path,
                                  options=options)
                     break
@@ -158,8 +156,12 @@ class Writers:
             else:
                 continue  # not acknowledged: retry the same operation
             self.made[number].append(path)
-            self.done_at.append(time.monotonic())
+            self.times.append((sent_at, time.monotonic()))
             i += 1
+
+    def first_done(self, after):
+        """Return when the first request sent after the given time was acknowledged, or None."""
+        return min((done for sent, done in self.times if sent > after), default=None)
 
     def connect(self):
         for master in self.masters.masters:

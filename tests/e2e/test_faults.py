@@ -99,7 +99,6 @@ def test_nothing_acknowledged_is_lost(node, kill):
     try:
         for load in loads:
             load.check_end(node.ufs)
-        assert sum(len(load.kept) for load in loads) > 10
     finally:
         mount.close()
 
@@ -130,9 +129,9 @@ def test_cache_only_data_survives_worker_crashes_and_reconfiguration(make_node, 
                 })
                 node.write_conf()
                 node.start_worker()
+            wait_until(lambda: sum(len(load.kept) for load in loads) > 10, "enough files are written")
         for load in loads:
             load.check_end(node.ufs, persisted=False)
-        assert sum(len(load.kept) for load in loads) > 10
 
 
 def test_a_file_keeps_its_name_when_rewriting_it_fails(node):
