@@ -10,6 +10,8 @@ option(ALLUXD_WERROR "Treat compiler warnings as errors" OFF)
 option(ALLUXD_REQUIRE_TESTS "Fail if cmocka is missing, instead of leaving out the tests" OFF)
 option(ALLUXD_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
 set(ALLUXD_SANITIZE "" CACHE STRING "Sanitizers to enable: address,undefined or thread")
+set(ALLUXD_SANITIZE_EXCEPT "" CACHE STRING "Checks of those sanitizers to leave out")
+set(ALLUXD_DEBUG_INFO -g CACHE STRING "-g, or -g1 for line numbers only, which compiles faster")
 set(ALLUXD_VERSION "2.9.3" CACHE STRING "The Alluxio version whose protocol is implemented")
 
 include(GNUInstallDirs)

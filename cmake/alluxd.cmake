@@ -42,9 +42,9 @@ if(missing)
         "On Debian 12 or 13, run scripts/install-deps.sh build.")
 endif()
 
-set(debug -g)
+set(debug ${ALLUXD_DEBUG_INFO})
 if(ALLUXD_SANITIZE)
-    set(debug -g1) # sanitizer reports need only line numbers, and this compiles faster
+    set(debug -g1) # sanitizer reports need only line numbers
 endif()
 add_library(alx_flags INTERFACE)
 target_compile_definitions(alx_flags INTERFACE _GNU_SOURCE ALLUXD_VERSION="${ALLUXD_VERSION}"
@@ -78,6 +78,9 @@ if(ALLUXD_SANITIZE)
     endif()
     if(ALLUXD_SANITIZE MATCHES "undefined")
         add_compile_options(-fno-sanitize-recover=undefined)
+    endif()
+    if(ALLUXD_SANITIZE_EXCEPT)
+        add_compile_options(-fno-sanitize=${ALLUXD_SANITIZE_EXCEPT})
     endif()
     add_compile_definitions(ALLUXD_SANITIZED)
 endif()

@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
-# scripts/build.sh [release|asan|tsan|fuzz]   build into build/KIND (default release)
+# scripts/build.sh [KIND]   build into build/KIND (default release)
 #
-#   release   optimised, with debug information; programs in build/release/bin
-#   asan      with AddressSanitizer and UndefinedBehaviorSanitizer
-#   tsan      with ThreadSanitizer
-#   fuzz      only the libFuzzer programs, in build/fuzz/fuzz (requires clang)
+#   release     optimised, with debug information; programs in build/release/bin
+#   asan        with AddressSanitizer and UndefinedBehaviorSanitizer
+#   asan-quick  the same, but compiles in half the time: it is not optimised, and lacks the checks
+#               for null, misaligned and overflowing pointers
+#   tsan        with ThreadSanitizer
+#   fuzz        only the libFuzzer programs, in build/fuzz/fuzz (requires clang)
 #
 # Further arguments are passed to CMake, which remembers them. For example, -DALLUXD_WERROR=ON turns
 # warnings into errors. JOBS sets the number of parallel compile jobs (default: one per core), and
@@ -19,10 +21,10 @@ fail() {
 kind=${1:-release}
 [ $# -gt 0 ] && shift
 case $kind in
-release | asan | tsan) targets=(all) ;;
+release | asan | asan-quick | tsan) targets=(all) ;;
 fuzz) targets=(fuzzers) ;;
 -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;
-*) fail "unknown build type \"$kind\": expected release, asan, tsan or fuzz" ;;
+*) fail "unknown build type \"$kind\": expected release, asan, asan-quick, tsan or fuzz" ;;
 esac
 [ -z "${TARGETS:-}" ] || read -ra targets <<<"$TARGETS"
 for tool in cmake ninja protoc-c; do

@@ -75,9 +75,10 @@ fi
 
 if [ -z "${ALLUXD_BIN:-}" ]; then
     "$top/scripts/install-deps.sh" build ${ceph:+ceph} || exit 1
-    # scripts/test.sh uses the same build directory, and leaves these two options on.
+    # scripts/test.sh uses the same build directory, and leaves these options changed.
     TARGETS='alluxio alluxio-master alluxio-worker alluxio-fuse' \
-        "$top/scripts/build.sh" release -DALLUXD_WERROR=OFF -DALLUXD_REQUIRE_TESTS=OFF || exit 1
+        "$top/scripts/build.sh" release -DALLUXD_WERROR=OFF -DALLUXD_REQUIRE_TESTS=OFF \
+        -DALLUXD_DEBUG_INFO=-g || exit 1
 fi
 [ -e /dev/fuse ] || fail '/dev/fuse is missing: run modprobe fuse, or pass the device to the container'
 { [ -r /dev/fuse ] && [ -w /dev/fuse ]; } || fail 'no permission to use /dev/fuse: as root, run chmod 666 /dev/fuse'
