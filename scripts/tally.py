@@ -8,6 +8,8 @@ Both reports go to standard error, with the test's output.
 ctest treats a cmocka program as one test, so its test cases are counted from its output.
 
 Usage: tally.py --failed FILE. Print the node ids of the failed pytest tests.
+
+Usage: tally.py --slowest FOLDER. Print the slowest tests of all JUnit files in the folder.
 """
 import re
 import sys
@@ -20,6 +22,7 @@ CMOCKA_SKIPPED = re.compile(r"^\[  SKIPPED \] (?:\w+: )?(\d+) test\(s\)", re.MUL
 CMOCKA_FINE = re.compile(r"\[ (RUN     |      OK) \]")
 REPORT = re.compile(r"ERROR: \w+Sanitizer|WARNING: ThreadSanitizer|: runtime error: ")
 OUTPUT_LINES = 150
+SLOWEST = 20
 
 
 def numbers(pattern, text):
@@ -61,10 +64,15 @@ def tally(case):
     return 1, 0, 0
 
 
+def read(path):
+    """Return the test cases of a file. An interrupted pytest adds one without a name."""
+    return [case for case in ElementTree.parse(path).iter("testcase") if case.get("name")]
+
+
 def cases(path):
     """Group test cases by name: pytest reports a test twice if its teardown also fails."""
     found = {}
-    for case in ElementTree.parse(path).iter("testcase"):
+    for case in read(path):
         found.setdefault(name(case), []).append(case)
     return found
 
@@ -83,7 +91,28 @@ def node_ids(path):
             yield "::".join(["/".join(names[:module]) + ".py", *names[module:], test])
 
 
+def print_slowest(folder):
+    """Print the wall time of the slowest tests, and their CPU time if conftest.py recorded it."""
+    rows = []
+    for path in Path(folder).glob("*.xml"):
+        try:
+            found = read(path)
+        except ElementTree.ParseError:  # the stage was killed; it has counted as failed
+            continue
+        for case in found:
+            cpu = case.find("properties/property[@name='cpu']")
+            rows.append((float(case.get("time", 0)),
+                         "" if cpu is None else f"({float(cpu.get('value')):.1f} s CPU)",
+                         f"{path.stem}: {name(case).removeprefix(case.get('name') + ': ')}"))
+    print(f"The {SLOWEST} slowest tests:")
+    for seconds, cpu, test in sorted(rows, reverse=True)[:SLOWEST]:
+        print(f"{seconds:6.1f} s {cpu:>13} {test.replace('tests.e2e.', '')}")
+
+
 def main(first, again=None):
+    if first == "--slowest":
+        print_slowest(again)
+        return
     if first == "--failed":
         print(*node_ids(again), sep="\n")
         return
