@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# scripts/install-deps.sh [build|test|ceph|java|bench]...   install missing Debian packages
+# scripts/install-deps.sh [build|test|fuzz|ceph|java|bench]...   install missing Debian packages
 #
 #   build   to build and run (gcc, CMake, the libraries)
-#   test    to run the tests (cmocka, pytest, gRPC for Python, clang's sanitizers and fuzzer);
-#           includes ceph
+#   test    to run the tests (cmocka, pytest, gRPC for Python)
+#   fuzz    to build the fuzzers (clang)
 #   ceph    to run a Ceph cluster with scripts/ceph.sh (270 MB)
 #   java    to run tests/java with the unmodified Alluxio client (Maven, a JDK)
 #   bench   the baselines for scripts/bench (fio, iperf3, h2load, nghttpd, rclone, s3fs)
@@ -22,11 +22,11 @@ build=(gcc libc6-dev cmake ninja-build pkgconf ccache git ca-certificates fuse3 
     libuv1-dev libnghttp2-dev librocksdb-dev libfuse3-dev liburing-dev libjansson-dev libexpat1-dev
     libmicrohttpd-dev libcurl4-openssl-dev libssl-dev libjemalloc-dev zlib1g-dev)
 ceph=(ceph-mon ceph-osd ceph-mds radosgw ceph-fuse ceph-common libcephfs2 curl)
-test=("${ceph[@]}" libcmocka-dev python3-pytest python3-pytest-xdist python3-pytest-timeout
-    python3-protobuf python3-grpcio python3-grpc-tools
-    g++ clang libclang-rt-dev util-linux iproute2 procps fio mkdocs)
+test=(libcmocka-dev python3-pytest python3-pytest-xdist python3-pytest-timeout
+    python3-protobuf python3-grpcio g++ util-linux iproute2 procps fio mkdocs)
 # Other versions of clang-format produce a different layout, and only Debian 12 has this one.
 if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then test+=(clang-format-14); fi
+fuzz=(clang libclang-rt-dev)
 java=(maven default-jdk-headless)
 bench=(fio iperf3 nghttp2-client nghttp2-server rclone s3fs curl)
 
@@ -36,11 +36,12 @@ for kind; do
     case $kind in
     build) wanted+=("${build[@]}") ;;
     test) wanted+=("${test[@]}") ;;
+    fuzz) wanted+=("${fuzz[@]}") ;;
     ceph) wanted+=("${ceph[@]}") ;;
     java) wanted+=("${java[@]}") ;;
     bench) wanted+=("${bench[@]}") ;;
     -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;
-    *) fail "unknown package group \"$kind\": expected build, test, ceph, java or bench" ;;
+    *) fail "unknown package group \"$kind\": expected build, test, fuzz, ceph, java or bench" ;;
     esac
 done
 command -v apt-get >/dev/null ||

@@ -1,18 +1,23 @@
 #!/usr/bin/env bash
-# scripts/test.sh [all] [release|asan|tsan|fuzz|java]...   build and run the tests
+# scripts/test.sh [all] [STAGE]...   build and run the tests
 #
-#   release   unit tests, and end-to-end tests with real daemons and mounts
-#   asan      unit tests and some end-to-end tests under AddressSanitizer and
-#             UndefinedBehaviorSanitizer
-#   tsan      the same under ThreadSanitizer; the 20 slowest unit test programs run only with "all"
-#   fuzz      each fuzzer over its corpus, for FUZZ_SECONDS (default 5)
-#   java      the unmodified Alluxio 2.9.3 client and shell, and Hadoop's contract tests (fetched by
-#             Maven), against a node
+#   release     unit tests, and end-to-end tests with real daemons and mounts
+#   asan-quick  unit tests under AddressSanitizer and UndefinedBehaviorSanitizer, in a build that
+#               compiles quickly
+#   asan        the same in an optimised build with every check, and some end-to-end tests
+#   tsan        like asan, under ThreadSanitizer; the longest unit tests run only with "all"
+#   fuzz        each fuzzer over its corpus, for FUZZ_SECONDS (default 5)
+#   java        the unmodified Alluxio 2.9.3 client and shell, and Hadoop's contract tests (fetched
+#               by Maven), against a node
 #
-# The default stages are release, asan and tsan. "all" adds java (if Maven is installed) and fuzz
-# (60 s per fuzzer). It also runs every end-to-end test with every parameter set, and under each
-# sanitizer with one parameter set. Missing packages are installed with scripts/install-deps.sh
-# unless NO_INSTALL is set.
+# The default stages are release and asan-quick. Without "all", the tests marked slow are left out,
+# unit tests run fewer iterations, and an in-memory S3 server stands in for Ceph.
+#
+# "all" runs release, asan, tsan, fuzz (60 s per fuzzer) and java (if Maven is installed). It runs
+# every end-to-end test with every parameter set, and under each sanitizer with one parameter set.
+#
+# Missing packages are installed with scripts/install-deps.sh unless NO_INSTALL is set. The run ends
+# after DEADLINE_MINUTES: by default 30, or 240 if there are arguments.
 #
 # A failed test is rerun once, in isolation. If it then passes, it counts as passed and is listed as
 # FLAKY with the output of its first run; it must still be fixed. Logs are in build/test, and
@@ -76,7 +81,7 @@ sanitizers() { # KIND
 run_ctest() { # KIND LOG ARGS...
     local kind=$1 log=$logs/$2
     shift 2
-    ctest --test-dir "build/$kind" --timeout 600 --output-junit "$log.xml" \
+    ctest --test-dir "build/$kind" --timeout "$unit_timeout" --output-junit "$log.xml" \
         --test-output-size-passed 10000000 --test-output-size-failed 10000000 "$@" 2>&1 |
         follow "$log.out"
     return "${PIPESTATUS[0]}"
@@ -85,6 +90,7 @@ run_ctest() { # KIND LOG ARGS...
 unit() { # KIND
     local start=$SECONDS result which=()
     [ "$1" != tsan ] || [ -n "$all" ] || which=(--label-exclude long)
+    [ "$1" != asan-quick ] || which=(--label-exclude slow)
     # Run more tests in parallel than there are cores, because many of them mostly wait.
     run_ctest "$1" "unit-$1" -j $((cores * 4)) "${which[@]}" ||
         run_ctest "$1" "unit-$1-again" -j 1 --rerun-failed
@@ -96,8 +102,9 @@ unit() { # KIND
 run_pytest() { # KIND LOG ARGS...
     local kind=$1 log=$logs/$2
     shift 2
-    # Interrupt pytest shortly before the stage times out, so that it still reports its failures.
-    ALLUXD_BIN=$top/build/$kind/bin timeout --foreground -s INT -k 15 $((stage_limit - SECONDS - 20)) \
+    # Interrupt pytest shortly before the deadline, so that it still reports its failures.
+    local left=$((deadline - EPOCHSECONDS - 20))
+    ALLUXD_BIN=$top/build/$kind/bin timeout --foreground -s INT -k 15 $((left > 0 ? left : 1)) \
         "$python" -m pytest -v -ra --tb=native -p no:cacheprovider --timeout 300 \
         --junitxml "$log.xml" "$@" 2>&1 | follow "$log.out"
     return "${PIPESTATUS[0]}"
@@ -129,7 +136,6 @@ e2e() { # KIND
     local kind=$1 at_once=$((cores * 3)) which=()
     [ "$kind" = release ] && at_once=$((cores * 6))
     [ "$kind" = release ] || [ -n "$all" ] || which=(-m sanitized)
-    [ -n "$all" ] || export ALLUXD_FEWER=yes # fewer parameter sets: see conftest.py
     py "$kind" e2e tests/e2e -n $at_once --dist loadgroup "${which[@]}"
 }
 
@@ -144,7 +150,7 @@ builds() {
     for kind in $to_build; do
         start=$SECONDS
         "$top/scripts/build.sh" "$kind" -DALLUXD_WERROR=ON -DALLUXD_REQUIRE_TESTS=ON \
-            >"$logs/build-$kind.out" 2>&1
+            -DALLUXD_DEBUG_INFO=-g1 >"$logs/build-$kind.out" 2>&1
         echo "$? $((SECONDS - start))" >"$logs/build-$kind.new"
         mv "$logs/build-$kind.new" "$logs/build-$kind.rc"
     done
@@ -186,6 +192,7 @@ stage() { # KIND
     case $1 in
     builds) builds ;;
     release) unit release && e2e release ;;
+    asan-quick) sanitizers asan && unit asan-quick ;;
     asan | tsan)
         sanitizers "$1"
         unit "$1" && e2e "$1"
@@ -205,12 +212,15 @@ apart=(setsid env --default-signal=INT,QUIT)
 contained=(unshare --mount --pid --fork --kill-child --mount-proc)
 if "${contained[@]}" true 2>/dev/null; then apart+=("${contained[@]}"); else contained=(); fi
 
-# Give the stage a private /tmp and /dev/shm. Its /tmp is $scratch on the host, or a tmpfs under a
-# sanitizer, where disk behaviour is not under test. Mounting over /tmp keeps socket paths short
-# enough.
+# Give the stage a private /tmp and /dev/shm. Its /tmp is a tmpfs, which costs much less CPU time
+# than a disk. Only "all" tests the release build on a disk, in $scratch. Mounting over /tmp keeps
+# socket paths short enough.
 mount_private_dirs() { # KIND
     local tree=$scratch${top#/tmp}
-    case $1 in asan | tsan) mount -t tmpfs -o mode=1777 tmpfs "$scratch" || return ;; esac
+    case $all,$1 in
+    yes,release | *,java) ;;
+    *) mount -t tmpfs -o mode=1777 tmpfs "$scratch" || return ;;
+    esac
     case $top in /tmp/*) mkdir -p "$tree" && mount --rbind "$top" "$tree" || return ;; esac
     mount --rbind "$scratch" /tmp && mount -t tmpfs -o mode=1777 tmpfs /dev/shm && cd "$top"
 }
@@ -221,36 +231,43 @@ if [ "${1:-}" = --stage ]; then
     stage "$2"
     exit
 fi
-export all=
+minutes=${DEADLINE_MINUTES:-$(($# == 0 ? 30 : 240))}
+[[ $minutes =~ ^[1-9][0-9]*$ ]] || die "DEADLINE_MINUTES must be a positive number, not \"$minutes\""
+export deadline=$((EPOCHSECONDS + 60 * minutes))
 if [ "${1:-}" = all ]; then
-    all=yes
+    export all=yes unit_timeout=600
+    unset ALLUXD_QUICK
     shift
+else
+    export all='' unit_timeout=240 ALLUXD_QUICK=yes # see tests/iterations.h and tests/e2e/conftest.py
 fi
 for kind; do
     case $kind in
-    release | asan | tsan | fuzz | java) ;;
+    release | asan-quick | asan | tsan | fuzz | java) ;;
     -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;
-    *) die "unknown stage \"$kind\": expected [all] release, asan, tsan, fuzz or java" ;;
+    *) die "unknown stage \"$kind\": expected [all] release, asan-quick, asan, tsan, fuzz or java" ;;
     esac
 done
-if [ $# -eq 0 ]; then
-    set -- release asan tsan ${all:+fuzz}
-    if [ -n "$all" ] && command -v mvn >/dev/null; then
+if [ $# -eq 0 ] && [ -z "$all" ]; then
+    set -- release asan-quick
+elif [ $# -eq 0 ]; then
+    set -- release asan tsan fuzz
+    if command -v mvn >/dev/null; then
         set -- "$@" java
-    elif [ -n "$all" ]; then
+    else
         echo 'Skipping java: Maven not found (run scripts/install-deps.sh java)'
     fi
 fi
 if [ -z "${NO_INSTALL:-}" ]; then
-    timeout 400 "$top/scripts/install-deps.sh" build test || exit 1
+    packages=(build test ${all:+ceph})
+    [[ " $* " != *" fuzz "* ]] || packages+=(fuzz)
+    timeout $((60 * minutes)) "$top/scripts/install-deps.sh" "${packages[@]}" || exit 1
 fi
+install_seconds=$SECONDS
 rm -rf "$logs"
 mkdir -p "$logs" || exit 1
 
 export FUZZ_SECONDS=${FUZZ_SECONDS:-$([ -n "$all" ] && echo 60 || echo 5)}
-# Time limit of each stage, in seconds. The three default stages and the installation together stay
-# below 85 minutes.
-declare -A limit=([release]=1800 [asan]=1300 [tsan]=1500 [fuzz]=$((300 + 3 * FUZZ_SECONDS)) [java]=1000)
 export scratch='' # the directory that a stage sees as /tmp
 job=
 builder=
@@ -277,16 +294,18 @@ trap 'echo "Interrupted"; exit 130' INT TERM HUP
 [ ${#contained[@]} -eq 0 ] || scratch=$(mktemp -d /tmp/alluxd-test.XXXXXX) || exit 1
 [ -z "$scratch" ] || chmod 1777 "$scratch"
 
+past_deadline() {
+    [ "$EPOCHSECONDS" -ge "$deadline" ] && echo "The run has reached its deadline of $minutes minutes"
+}
+
 run_stage() { # KIND
-    local end=$((SECONDS + limit[$1])) command=("${apart[@]}")
-    export stage_limit=${limit[$1]}
+    local command=("${apart[@]}")
     # Disable ASLR: random mappings can collide with ThreadSanitizer's fixed shadow memory.
     if [ "$1" = tsan ] && setarch -R true 2>/dev/null; then command+=(setarch -R); fi
     "${command[@]}" "$top/scripts/test.sh" --stage "$1" </dev/null &
     job=$!
     while kill -0 "$job" 2>/dev/null; do
-        if [ $SECONDS -ge $end ]; then
-            echo "$1 timed out after ${limit[$1]} s"
+        if past_deadline; then
             end_stage "$job"
             job=
             return 1
@@ -298,9 +317,9 @@ run_stage() { # KIND
 
 # Wait for a build to finish. Return false if it failed.
 built() { # KIND
-    local log=$logs/build-$1 end=$((SECONDS + limit[$1])) code took
-    while [ ! -e "$log.rc" ] && kill -0 "$builder" 2>/dev/null && [ $SECONDS -lt $end ]; do sleep 0.2; done
-    read -r code took 2>/dev/null <"$log.rc" || code=1 took=$((SECONDS - end + limit[$1]))
+    local log=$logs/build-$1 start=$SECONDS code took
+    while [ ! -e "$log.rc" ] && kill -0 "$builder" 2>/dev/null && ! past_deadline; do sleep 0.2; done
+    read -r code took 2>/dev/null <"$log.rc" || code=1 took=$((SECONDS - start))
     if [ "$code" -ne 0 ]; then
         cat "$log.out"
         count "$1: build" 0 1 0 "$took"
@@ -328,11 +347,14 @@ sum() { # passed|failed|skipped
         "$logs/counts"
 }
 failed=$(sum failed)
+echo "== summary"
 {
     echo "commit $(git describe --always --abbrev=40 --dirty), $(date -u '+%F %R') UTC: $* ${all:+(all) }"
-    echo "$SECONDS s on $cores cores"
+    "$python" "$top/scripts/tally.py" --slowest "$logs"
     cat "$logs/counts"
-} >"$logs/summary"
+    echo "$SECONDS s on $cores cores, with $install_seconds s of installation;" \
+        "later builds overlap with earlier tests"
+} | tee "$logs/summary"
 {
     awk '/^FAIL /{flaky = 0} /^FLAKY /{flaky = 1} flaky' "$logs"/*.failed
     grep -hs '^FAIL ' "$logs"/*.failed

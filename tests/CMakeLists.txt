@@ -1,6 +1,12 @@
 include_directories(${CMAKE_CURRENT_SOURCE_DIR}) # iterations.h
 # Test code does little work itself, and optimising it took a third of the build time.
 add_compile_options(-O0)
+# There are many test programs, and gold links them three times as fast.
+include(CheckLinkerFlag)
+check_linker_flag(C -fuse-ld=gold HAVE_GOLD)
+if(HAVE_GOLD)
+    add_link_options(-fuse-ld=gold -Wl,--build-id=none)
+endif()
 
 # Each tests/unit/<dir>/test_<module>.c is one cmocka program. It tests the same directory in src/
 # and links with that directory's library and its dependencies. Shared test helpers are in the
@@ -23,7 +29,6 @@ foreach(source ${unit_tests})
         target_include_directories(${program} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/unit/${top})
         target_link_libraries(${program} PRIVATE alx_${library} PkgConfig::cmocka)
         add_test(NAME unit/${library}/${name} COMMAND ${program})
-        set_tests_properties(unit/${library}/${name} PROPERTIES TIMEOUT 900)
         set_target_properties(${program} PROPERTIES RUNTIME_OUTPUT_DIRECTORY
             ${CMAKE_BINARY_DIR}/tests)
     endif()
@@ -43,7 +48,6 @@ if(TARGET alx_master AND NOT ALLUXD_SANITIZE STREQUAL "thread")
         add_executable(sim_${name} ${source})
         target_link_libraries(sim_${name} PRIVATE alx_sim)
         add_test(NAME sim/${name} COMMAND sim_${name})
-        set_tests_properties(sim/${name} PROPERTIES TIMEOUT 900)
         set_target_properties(sim_${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY
             ${CMAKE_BINARY_DIR}/tests)
     endforeach()
@@ -101,38 +105,6 @@ add_executable(rpc_echo_server e2e/rpc_echo_server.c)
 target_link_libraries(rpc_echo_server PRIVATE alx_rpc)
 set_target_properties(rpc_echo_server PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 
-# Check that each layer includes only lower layers.
-add_test(NAME layers COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/layers.py
-    ${PROJECT_SOURCE_DIR})
-
-# Check that the public headers, the exported symbols and the manual agree.
-if(TARGET alluxd AND NOT CMAKE_CROSSCOMPILING)
-    add_test(NAME api COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/api.py
-        ${PROJECT_SOURCE_DIR} $<TARGET_FILE:alluxd> ${PROJECT_VERSION})
-endif()
-
-# Check that sources and documents use standard terms.
-add_test(NAME vocabulary COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/vocabulary.py
-    ${PROJECT_SOURCE_DIR})
-
-# Check that the fault-injection patches of tests/checker/plant still apply.
-add_test(NAME planted COMMAND sh -c "git apply --check tests/checker/planted/*.patch"
-    WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-
-# Check that each property is either read or listed as having no effect.
-add_test(NAME properties COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/properties.py
-    ${PROJECT_SOURCE_DIR})
-
-# Check that the generated pages of the manual match the sources.
-add_test(NAME reference COMMAND ${SYSTEM_PYTHON3} ${PROJECT_SOURCE_DIR}/scripts/gen-reference.py
-    --check)
-
-# Check that each command is documented and has the options that its usage lists.
-if(NOT ALLUXD_SANITIZE)
-    add_test(NAME commands COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/commands.py $<TARGET_FILE:alluxio>
-        ${PROJECT_SOURCE_DIR})
-endif()
-
 # An in-process fake master and worker, for tests of the client library and the mount.
 if(TARGET alx_client AND TARGET alx_fuse)
     file(GLOB fakes CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/fake/*.c)
@@ -163,3 +135,51 @@ foreach(slow client/test_namespace client/test_read client/test_spill client/tes
         set_tests_properties(unit/${slow} PROPERTIES COST 100 LABELS long)
     endif()
 endforeach()
+
+# The default run of scripts/test.sh runs these programs only in the release build. Each takes
+# many seconds of CPU time under a sanitizer.
+foreach(slow unit/fuse/test_mount unit/master/test_block_locations unit/master/test_delegations
+        unit/master/test_fs_ufs unit/master/test_journal unit/master/test_journal_cluster
+        unit/master/test_journal_copy unit/master/test_metastore_rocks
+        unit/master/test_namespace_replay unit/master/test_slow_metastore
+        unit/master/test_state_crash unit/ufs/test_trees unit/worker/test_epochs
+        unit/worker/test_store_disk unit/worker/test_store_eviction)
+    if(TEST ${slow})
+        set_property(TEST ${slow} APPEND PROPERTY LABELS slow)
+    endif()
+endforeach()
+
+# The remaining checks do not depend on the kind of build, so only one build runs them.
+if(ALLUXD_SANITIZE)
+    return()
+endif()
+
+# Check that each layer includes only lower layers.
+add_test(NAME layers COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/layers.py
+    ${PROJECT_SOURCE_DIR})
+
+# Check that the public headers, the exported symbols and the manual agree.
+if(TARGET alluxd AND NOT CMAKE_CROSSCOMPILING)
+    add_test(NAME api COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/api.py
+        ${PROJECT_SOURCE_DIR} $<TARGET_FILE:alluxd> ${PROJECT_VERSION})
+endif()
+
+# Check that sources and documents use standard terms.
+add_test(NAME vocabulary COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/vocabulary.py
+    ${PROJECT_SOURCE_DIR})
+
+# Check that the fault-injection patches of tests/checker/plant still apply.
+add_test(NAME planted COMMAND sh -c "git apply --check tests/checker/planted/*.patch"
+    WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+
+# Check that each property is either read or listed as having no effect.
+add_test(NAME properties COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/properties.py
+    ${PROJECT_SOURCE_DIR})
+
+# Check that the generated pages of the manual match the sources.
+add_test(NAME reference COMMAND ${SYSTEM_PYTHON3} ${PROJECT_SOURCE_DIR}/scripts/gen-reference.py
+    --check)
+
+# Check that each command is documented and has the options that its usage lists.
+add_test(NAME commands COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/commands.py
+    $<TARGET_FILE:alluxio> ${PROJECT_SOURCE_DIR})

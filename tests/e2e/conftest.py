@@ -5,6 +5,7 @@ loopback, on ports private to the test, so tests can run in parallel."""
 
 import atexit
 import base64
+import gc
 import itertools
 import json
 import os
@@ -17,6 +18,7 @@ import sys
 import tempfile
 import time
 import urllib.request
+import zlib
 from pathlib import Path
 
 import pytest
@@ -24,27 +26,14 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(Path(__file__).resolve().parent))
 
+from fake_s3 import FakeS3  # noqa: E402
 from netns import LOOPBACK, CannotMakeHosts, Network  # noqa: E402
-from real_ceph import Ceph  # noqa: E402
+from real_ceph import QUICK, Ceph  # noqa: E402
 
 DEADLINE_S = 60 if "ALLUXD_SLOW" not in os.environ else 180  # for every wait in a test
 SANITIZER = os.environ.get("ALLUXD_SANITIZED")  # "asan", "tsan" or None
 RETRY = "alluxio.user.rpc.retry.max.duration"
 WRITE_TYPES = ["MUST_CACHE", "CACHE_THROUGH", "THROUGH", "ASYNC_THROUGH"]
-LONGEST = ("test_hdfs", "test_faults", "test_partitions", "test_posix", "test_restarts",
-           "test_storage_faults")
-# These tests start a node for each of many parameter sets. scripts/test.sh runs only the given
-# number of sets, evenly spaced. `scripts/test.sh all` and plain pytest run all of them.
-FEWER = {
-    "test_a_read_during_truncation_returns_no_zeros": 3,
-    "test_a_damaged_metastore_is_rebuilt": 5,
-    "test_calls_return_while_a_server_is_unavailable": 3,
-    "test_a_damaged_cache_file_is_fetched_again": 5,
-    "test_a_signal_interrupts_the_wait_for_a_server": 3,
-    "test_writing_to_an_unlinked_file_does_not_affect_its_old_name": 8,
-    "test_a_ufs_file_that_changes_is_never_mixed": 8,
-    "test_fill_concatenates_the_field_of_all_messages": 4,
-}
 LOG_LINES = 30  # shown per daemon when a test fails
 REPORT_CHARACTERS = 8000
 
@@ -154,16 +143,18 @@ def master_metric(node, name):
     return _metric(node.web_port, f"Master_{name}")
 
 
-def wait_until(condition, what, deadline_s=DEADLINE_S, pause_s=0.02):
-    """Poll condition() and return its first true value. Fail the test at the deadline."""
-    end = time.monotonic() + deadline_s
+def wait_until(condition, what, deadline_s=DEADLINE_S, pause_s=None):
+    """Poll condition() and return its first true value. Fail the test at the deadline. The default
+    pause grows from 20 to 200 ms, because many conditions start a process."""
+    start = time.monotonic()
     while True:
         value = condition()
         if value:
             return value
-        if time.monotonic() > end:
+        waited = time.monotonic() - start
+        if waited > deadline_s:
             pytest.fail(f"not within {deadline_s} s: {what}")
-        time.sleep(pause_s)
+        time.sleep(min(max(0.02, waited / 20), 0.2) if pause_s is None else pause_s)
 
 
 def stop_process(process):
@@ -319,7 +310,8 @@ class Node:
         """Format and start the master and the worker."""
         self.format_master()
         self.start_master()
-        self.format_worker()
+        if self.worker is not None:  # a new worker's directories are empty already
+            self.format_worker()
         self.start_worker()
         return self
 
@@ -348,8 +340,10 @@ NODES = []  # nodes not closed yet; a failing test shows their logs
 
 
 def pytest_configure(config):
-    config.addinivalue_line("markers", "sanitized: a highly concurrent test that every run "
-                            "also executes under sanitizers")
+    config.addinivalue_line("markers", "sanitized: a highly concurrent test that the asan and tsan "
+                            "stages run even without `all`")
+    config.addinivalue_line("markers", "slow(keep=0): the default run of scripts/test.sh runs only "
+                            "`keep` parameter sets of this test")
 
 
 def leave_out(config, items, chosen):
@@ -357,27 +351,51 @@ def leave_out(config, items, chosen):
     items[:] = [item for item in items if item in chosen]
 
 
-def spread(items):
-    """Yield all items except the parameter sets that FEWER excludes."""
-    sets = {}
+def quick_selection(items):
+    """Yield the items of the default run. Of a slow test it has `keep` evenly spaced parameter
+    sets. The first depends on the test's name, so that all values of a common parameter occur."""
+    tests = {}
     for item in items:
-        sets.setdefault(item.nodeid.partition("[")[0], []).append(item)
-    for name, group in sets.items():
-        count = min(FEWER.get(name.rpartition("::")[2], len(group)), len(group))
-        yield from (group[at * (len(group) - 1) // max(1, count - 1)] for at in range(count))
+        tests.setdefault((item.parent, item.originalname), []).append(item)
+    for (_, name), sets in tests.items():
+        slow = sets[0].get_closest_marker("slow")
+        keep = len(sets) if slow is None else min(slow.kwargs.get("keep", 0), len(sets))
+        first = zlib.crc32(name.encode())
+        yield from (sets[(first + at * len(sets) // keep) % len(sets)] for at in range(keep))
 
 
+def order(items):
+    """Put the groups first, because each runs serially. Spread the tests that have their own slow
+    marker over the first half of the rest, so that none of them delays the end of the run."""
+    groups, long, short = [], [], []
+    for item in items:
+        (groups if item.get_closest_marker("xdist_group") else
+         long if any(mark.name == "slow" for mark in item.own_markers) else short).append(item)
+    position = {item: at / len(some) * span
+                for some, span in ((long, 0.5), (short, 1)) for at, item in enumerate(some)}
+    items[:] = groups + sorted(position, key=position.get)
+
+
+@pytest.hookimpl(trylast=True)  # after -m and -k
 def pytest_collection_modifyitems(config, items):
-    """Select and order the tests. Groups, which run serially, come first, then the long tests, so
-    that the rest runs in parallel with them. Under a sanitizer each test runs with one parameter
-    set: the last under TSan, otherwise the first."""
+    """Select and order the tests. Under a sanitizer each test runs with one parameter set: the last
+    under TSan, otherwise the first."""
     if SANITIZER is not None:
-        order = items if SANITIZER == "tsan" else items[::-1]
-        chosen = set({item.nodeid.partition("[")[0]: item for item in order}.values())
+        ordered = items if SANITIZER == "tsan" else items[::-1]
+        chosen = set({item.nodeid.partition("[")[0]: item for item in ordered}.values())
         leave_out(config, items, chosen)
-    elif "ALLUXD_FEWER" in os.environ:
-        leave_out(config, items, set(spread(items)))
-    items.sort(key=lambda item: (item.get_closest_marker("xdist_group") is None, item.path.stem not in LONGEST))
+    elif QUICK:
+        leave_out(config, items, set(quick_selection(items)))
+    order(items)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_collection():
+    """Every worker collects all tests. Keep the garbage collector from scanning them repeatedly."""
+    gc.disable()
+    yield
+    gc.freeze()
+    gc.enable()
 
 
 def pytest_assertrepr_compare(op, left, right):
@@ -430,16 +448,23 @@ class Reports:
 REPORTS = Reports() if SANITIZER is not None else None
 
 
+def cpu_seconds():
+    """Return the CPU time of this process and of the children that it has waited for."""
+    return sum(os.times()[:4])
+
+
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_protocol(item):
+    item.cpu_at_start = cpu_seconds()
     if REPORTS is not None:
         REPORTS.name(item.nodeid)
     yield
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_teardown():
+def pytest_runtest_teardown(item):
     yield
+    item.user_properties.append(("cpu", round(cpu_seconds() - item.cpu_at_start, 2)))  # tally.py
     if REPORTS is not None and (texts := REPORTS.new()):
         raise AssertionError(texts)
 
@@ -467,6 +492,16 @@ def ceph():
     cluster = Ceph()
     yield cluster
     cluster.close()
+
+
+@pytest.fixture(scope="session")
+def gateway(request):
+    """An S3 server: the real Ceph, or fake_s3.py in the default run."""
+    if QUICK:
+        fake = FakeS3()
+        request.addfinalizer(fake.close)
+        return fake
+    return request.getfixturevalue("ceph")
 
 
 @pytest.fixture

@@ -15,8 +15,11 @@ import pytest
 
 SCRIPT = Path(__file__).resolve().parents[2] / "scripts/ceph.sh"
 
-needs_ceph = [pytest.mark.xdist_group("ceph"),
+QUICK = "ALLUXD_QUICK" in os.environ  # the default run of scripts/test.sh, which has no Ceph
+
+needs_ceph = [pytest.mark.slow, pytest.mark.xdist_group("ceph"),
               pytest.mark.skipif(shutil.which("ceph-mds") is None, reason="no Ceph: scripts/install-deps.sh ceph")]
+needs_gateway = [] if QUICK else needs_ceph  # for tests that use the `gateway` fixture
 
 
 class Ceph:

@@ -138,6 +138,7 @@ def test_a_metric_warns_of_a_checkpoint_that_is_overdue(make_node, threshold, wa
     wait_until(lambda: metrics(node)["Master.JournalCheckpointWarn"] == warns, "the metric has the expected value")
 
 
+@pytest.mark.slow(keep=1)
 def test_a_new_journal_is_restored_from_a_backup(master_node):
     node = master_node
     fill(node)
@@ -178,6 +179,7 @@ def test_a_new_journal_is_restored_from_a_backup(master_node):
     assert len(tree(node)) == len(before) + 1  # /later
 
 
+@pytest.mark.slow
 def test_a_corrupt_backup_is_not_restored(master_node):
     node = master_node
     fill(node)
@@ -344,6 +346,7 @@ def follow_path_defaults(node, point):
     wait_until(lambda: not written("own")["persisted"], "the mount drops the path defaults")
 
 
+@pytest.mark.slow
 def test_properties_are_updated_at_run_time_and_survive_a_restart(make_node):
     node = make_node({"alluxio.conf.dynamic.update.enabled": "true"})
     node.start()
@@ -496,6 +499,7 @@ def test_only_superusers_administer_masters(master_node):
     assert not list(master_node.ufs.iterdir())
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("property, value", [
     ("alluxio.security.authorization.permission.supergroup", "nogroup"),
     ("alluxio.security.authorization.permission.enabled", "false"),

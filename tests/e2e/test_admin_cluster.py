@@ -40,6 +40,7 @@ class Shell:
         return None
 
 
+@pytest.mark.slow(keep=1)
 def test_raft_commands_transfer_leadership(masters):
     raft = Shell(masters)
     wait_until(lambda: raft("info")[0] == 0 and
@@ -93,6 +94,7 @@ int clock_gettime(clockid_t id, struct timespec *out)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.skipif("ALLUXD_SANITIZED" in os.environ, reason="a sanitizer must be loaded first")
 def test_clock_skew_is_reported(masters, tmp_path):
     raft = Shell(masters)
@@ -135,6 +137,7 @@ def test_usage_errors_are_reported_as_json(make_node):
     assert "alluxio.master.rpc.addresses" in json.loads(code.stdout)["message"]
 
 
+@pytest.mark.slow
 def test_the_highest_priority_leads(masters):
     raft = Shell(masters)
     standby = masters.standbys()[0]
@@ -156,6 +159,7 @@ def test_the_highest_priority_leads(masters):
     assert raft.member(leader)["priority"] == 7  # a refused command changes nothing
 
 
+@pytest.mark.slow(keep=1)
 def test_masters_are_removed_and_added(masters):
     raft = Shell(masters)
     one, other = masters.standbys()
@@ -193,6 +197,7 @@ def test_masters_are_removed_and_added(masters):
     wait_until(lambda: raft("info")[0] == 0, "all masters are healthy")
 
 
+@pytest.mark.slow
 @pytest.mark.sanitized
 def test_a_standby_takes_the_backup_and_all_masters_restore_it(masters):
     node = masters.node
@@ -215,6 +220,7 @@ def test_a_standby_takes_the_backup_and_all_masters_restore_it(masters):
     assert tree(node) == before
 
 
+@pytest.mark.slow
 def test_the_daily_backup_is_taken_once_across_leader_changes(make_node):
     time_of_day = time.strftime("%H:%M", time.gmtime(time.time() - 12 * 3600))
     masters = Masters(make_node, properties={"alluxio.master.daily.backup.enabled": "true",
@@ -247,6 +253,7 @@ def test_a_standby_takes_the_backup_regardless_of_the_login_user(make_node):
     assert "event=backup_taken" not in masters.wait_for_leader().master.text()
 
 
+@pytest.mark.slow
 def test_backups_work_after_a_leader_change_during_a_backup(masters):
     silent, successor, leader = masters.masters  # the order in which they are asked for a backup
     raft = Shell(masters)
@@ -268,6 +275,7 @@ def test_backups_work_after_a_leader_change_during_a_backup(masters):
                "a backup is taken")
 
 
+@pytest.mark.slow
 def test_a_single_master_joins_a_cluster_under_a_new_name(make_node):
     masters = Masters(make_node, properties=PATIENT)
     first, *others = masters.masters
@@ -292,6 +300,7 @@ def test_a_single_master_joins_a_cluster_under_a_new_name(make_node):
     wait_until(lambda: raft("transfer", raft_address(first))[0] == 0, "the master can lead again")
 
 
+@pytest.mark.slow
 def test_a_master_of_another_cluster_does_not_serve(masters):
     """The master ran standalone, then got the cluster's configuration without being formatted."""
     raft = Shell(masters)
@@ -324,6 +333,7 @@ def test_a_master_of_another_cluster_does_not_serve(masters):
     wait_until(lambda: raft("info")[0] == 0, "the master has joined the cluster")
 
 
+@pytest.mark.slow
 def test_a_leader_that_cannot_serve_reports_why_and_steps_down(masters):
     """Only one master has the backup that all are configured to restore."""
     masters.node.alluxio("fs", "mkdir", "/only-here")
@@ -344,6 +354,7 @@ def test_a_leader_that_cannot_serve_reports_why_and_steps_down(masters):
     assert any("/only-here" in line for line in tree(masters.node))
 
 
+@pytest.mark.slow
 def test_a_cluster_that_has_a_leader_is_not_rescued(masters):
     """Otherwise the stale master would replace the masters that continued without it."""
     raft = Shell(masters)
@@ -362,6 +373,7 @@ def test_a_cluster_that_has_a_leader_is_not_rescued(masters):
     assert tree(masters.node)[0].endswith("/later")
 
 
+@pytest.mark.slow
 def test_rescue_turns_the_surviving_master_into_a_cluster(masters):
     raft = Shell(masters)
     fill(masters.node)

@@ -15,7 +15,7 @@ import pytest
 from conftest import iterations, wait_until, worker_metric
 from mounts import mounted, needs_fuse
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.slow(keep=1)]
 
 MIB = 1 << 20
 LONG = 5 * MIB + 1234
@@ -55,6 +55,7 @@ def test_appended_data_is_visible_on_all_mounts(typed_node):
         wait_until(lambda: worker_metric(node, "CapacityUsed") < len(content) + MIB, "the older versions are freed")
 
 
+@pytest.mark.slow
 def test_a_file_that_was_appended_to_can_be_changed_anywhere(typed_node):
     """Also while it is open, by the same descriptor or through a mapping."""
     node = typed_node
@@ -150,6 +151,7 @@ def mounts_of_all_types(node):
                 ("CACHE_THROUGH", "alluxio.user.short.circuit.enabled=false")])]
 
 
+@pytest.mark.slow
 def test_appends_follow_a_log_that_another_mount_appends_to_and_renames(node):
     with mounts_of_all_types(node) as points:
         for number, (point, moved) in enumerate(itertools.product(points, ("old/log.1", "new/log"))):
@@ -273,6 +275,7 @@ def test_an_append_keeps_ufs_data_of_a_file_known_as_empty(node):
             assert (point / str(number)).read_bytes() == b"store mount"
 
 
+@pytest.mark.slow
 def test_synced_data_is_kept_when_another_mount_appends(node):
     """Regardless of which mount writes or closes the file first."""
     with mounts_of_all_types(node) as points:
@@ -294,6 +297,7 @@ def test_synced_data_is_kept_when_another_mount_appends(node):
                        f"{name} has all lines written through {one} and {two}")
 
 
+@pytest.mark.slow
 def test_a_new_log_accepts_appends_while_its_creator_writes(node):
     """Appenders do not wait for the creator to close the file."""
     with mounts_of_all_types(node) as points:
@@ -343,6 +347,7 @@ def test_rewriting_a_log_loses_nothing_to_concurrent_appends(node):
         assert (one.point / "new").read_bytes() == b"aMew"
 
 
+@pytest.mark.slow
 def test_appends_during_a_long_rewrite_are_kept(node):
     """A rewrite may take hours. A waiting appender gets EBUSY after 10 s and can continue."""
     with mounted(node) as one, mounted(node, point="two") as two, ThreadPoolExecutor(3) as pool:
@@ -387,6 +392,7 @@ def open_log(path):
                 raise
 
 
+@pytest.mark.slow
 def test_several_mounts_write_one_log(node):
     """Some writers keep the file open, others reopen it for each line."""
     count = iterations(30)

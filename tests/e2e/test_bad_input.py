@@ -350,6 +350,7 @@ def test_missing_under_file_system(make_node):
     assert "alluxio.master.mount.table.root.ufs" in line and "/no/such/dir" in line
 
 
+@pytest.mark.slow
 def test_masters_that_cannot_be_reached(make_node, monkeypatch):
     monkeypatch.setenv("RES_OPTIONS", "timeout:1 attempts:1")  # the name server may not respond
     node = make_node({"alluxio.user.rpc.retry.max.duration": "1s",

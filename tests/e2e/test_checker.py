@@ -4,6 +4,8 @@ namespace matches its UFS whichever side is changed."""
 import os
 import subprocess
 
+import pytest
+
 from conftest import ROOT
 from mounts import needs_fuse
 from real_ceph import needs_ceph
@@ -18,11 +20,13 @@ def run(program, *arguments, **environment):
     assert done.returncode == 0
 
 
+@pytest.mark.slow(keep=1)
 @needs_fuse
 def test_concurrent_clients_see_consistent_results():
     run("run", "--seeds", SEEDS)
 
 
+@pytest.mark.slow(keep=1)
 @needs_fuse
 def test_namespace_and_directory_agree():
     run("model", "--seeds", "2", "--steps", "500")

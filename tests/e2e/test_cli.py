@@ -304,6 +304,7 @@ def test_the_error_names_an_unresponsive_master(node):
         node.master.process.send_signal(signal.SIGCONT)
 
 
+@pytest.mark.slow
 def test_a_file_larger_than_the_cache_is_copied(make_node):
     """The worker first waits in vain for free space, for longer than the command's RPC timeout."""
     node = make_node({"alluxio.worker.ramdisk.size": "4MB", "alluxio.worker.free.space.timeout": "2s"}).start()
@@ -375,6 +376,7 @@ def test_wildcards(fs, tree):
     assert fs("ls", "/t/*/nosuch", code=FAILED) == "/t/*/nosuch does not exist.\n"
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", ["a b", "ünï", "new\nline", "'\"$(x)", "x" * 255, "-r"])
 def test_names(fs, tree, name):
     out = fs("copyFromLocal", str(tree / "hello.txt"), f"/t/{name}")
@@ -433,6 +435,7 @@ def test_cat_exits_when_its_reader_closes_the_pipe(node, fs, tree):
     assert reader.stderr.read().count(b"\n") <= 1
 
 
+@pytest.mark.slow
 def test_a_recursive_listing_survives_a_master_restart(make_node):
     node = make_node()
     for number in range(40):
@@ -662,6 +665,7 @@ def test_run_test_command(node, fs):
     assert node.alluxio("runTest", "--readType", "FROB", check=False).returncode == 1
 
 
+@pytest.mark.slow(keep=1)
 def test_stress_benchmarks(node, fs, tmp_path):
     def stress(*arguments, code=0):
         out = node.alluxio("stress", *arguments, check=False)
@@ -794,6 +798,7 @@ def test_one_clear_line_for_wrong_input(node):
         assert all(word in (out.stdout + out.stderr).splitlines()[0] for word in words), out.stdout + out.stderr
 
 
+@pytest.mark.slow
 def test_large_copies_keep_every_byte(node, fs, tmp_path):
     data = bytes(range(256)) * (80 << 12)
     (tmp_path / "large").write_bytes(data)

@@ -12,7 +12,7 @@ import pytest
 from conftest import WRITE_TYPES, Node, master_metric, wait_until
 from mounts import mounted, needs_fuse
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.xdist_group("writers")]  # starts the shared mounts once
 
 REMOTE = "alluxio.user.short.circuit.enabled=false"  # as on a host without a worker
 

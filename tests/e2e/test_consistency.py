@@ -14,7 +14,7 @@ import pytest
 from conftest import iterations, stop_process, wait_until
 from mounts import mounted, needs_fuse
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.slow(keep=1)]
 
 TYPES = ("MUST_CACHE", "CACHE_THROUGH", "THROUGH", "ASYNC_THROUGH")
 READERS = {"passthrough": {}, "no_passthrough": {"options": ["no_passthrough"]},
@@ -170,6 +170,7 @@ def test_a_hung_mount_delays_only_one_change(node):
         assert not (reader.point / "a").exists()
 
 
+@pytest.mark.slow
 def test_cached_metadata_is_dropped_when_the_master_restarts(node):
     with writer_and_reader(node) as (here, there):
         (here / "f").write_bytes(b"old")
@@ -231,6 +232,7 @@ def poll(root, state, wrong):
             return
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change, where", [("removed", "there"), ("renamed", "there"), ("rewritten", "here")])
 def test_concurrent_readers_see_a_change_and_never_zeros(node, change, where):
     """With several readers, one is likely to be in open or waiting for a page during the change."""

@@ -12,7 +12,7 @@ import pytest
 from conftest import iterations, wait_until
 from mounts import Mount, mounted, needs_fuse
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.slow(keep=1)]
 
 RETRY_S = 30
 
@@ -39,6 +39,7 @@ def make(path, data=b"", flags=os.O_EXCL):
         os.close(fd)
 
 
+@pytest.mark.slow
 @pytest.mark.sanitized
 def test_one_of_two_mounts_wins_each_name(two):
     (two[0] / "d").mkdir()
@@ -65,6 +66,7 @@ def test_one_of_two_mounts_wins_each_name(two):
             assert (two[0] / f"d/{i}").read_bytes() == str(side).encode()
 
 
+@pytest.mark.slow
 def test_two_mounts_create_the_same_names_without_o_excl(two):
     """Also if the other mount created or removed the file after the kernel's lookup. The kernel
     retries only once: if the other mount has done both again by then, open fails with ESTALE."""
@@ -113,6 +115,7 @@ def test_open_succeeds_despite_a_stale_negative_dentry(node):
         os.close(fd)
 
 
+@pytest.mark.slow
 def test_a_name_is_reserved_as_soon_as_it_is_created(two):
     """Regardless of how much time is left on the directory's delegation."""
     for after_ms in range(0, 300, 15):
@@ -165,6 +168,7 @@ def test_a_directory_with_an_open_file_is_not_empty(two):
     assert (two[1] / directory / "f").read_bytes() == b""
 
 
+@pytest.mark.slow
 def test_closed_files_survive_a_killed_master(node):
     with mounted(node) as mount:
         (mount.point / "d").mkdir()

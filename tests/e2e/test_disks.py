@@ -16,6 +16,8 @@ from master_calls import UNAVAILABLE, create
 from test_storage_faults import needs_root
 from wire import Channel
 
+pytestmark = pytest.mark.slow(keep=1)
+
 FILES = 300
 LONG = 200  # name length; gives the metastore's tables many blocks
 
@@ -161,6 +163,7 @@ def restore(copy, folder):
     shutil.copytree(copy, folder)
 
 
+@pytest.mark.slow
 def test_an_older_or_newer_metastore_follows_the_journal(rocks_node):
     node = rocks_node
     journal, metastores = node.work / "journal", metastore(node)
@@ -197,6 +200,7 @@ def damage_disk(path, start, end):
             file.write(b"\x5a")
 
 
+@pytest.mark.slow
 def test_damage_shared_with_checkpoints_affects_only_the_damaged_inodes(rocks_node):
     node = rocks_node
     make_files(node, "a")
@@ -291,6 +295,7 @@ def refusal(node, path):
         channel.close()
 
 
+@pytest.mark.slow
 @needs_root
 @pytest.mark.parametrize("stop", ["stopped", "killed"])
 @pytest.mark.parametrize("store", ["HEAP", "ROCKS"])

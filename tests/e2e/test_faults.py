@@ -16,7 +16,7 @@ from conftest import (cache_file_of, flip_bit, iterations, random_bytes, stop_pr
 from load import ANSWER_S, RETRY_S, Load, expected, loaded, told
 from mounts import Mount, mounted, needs_fuse
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.slow(keep=1)]
 
 SECONDS = float(os.environ.get("FAULT_SECONDS", "10"))
 
@@ -70,6 +70,7 @@ class InTurn:
         next(self.next)(node, mount, loads)
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.sanitized
 @pytest.mark.parametrize("kill", [kill_master, kill_worker, kill_mount, InTurn()],
                          ids=["master", "worker", "mount", "in_turn"])
@@ -224,6 +225,7 @@ def test_the_scrubber_finds_flipped_bits_in_the_cache(make_node):
         assert path.read_bytes()[18:] == data[18:]
 
 
+@pytest.mark.slow
 def test_a_full_tier_still_serves(make_node):
     node = make_node({"alluxio.worker.ramdisk.size": "16MB",
                       "alluxio.user.file.writetype.default": "CACHE_THROUGH"}).start()
@@ -238,6 +240,7 @@ def test_a_full_tier_still_serves(make_node):
         mount.close()
 
 
+@pytest.mark.slow
 def test_calls_time_out_while_the_master_is_unavailable(node):
     mount = Mount(node).start()
     try:
@@ -254,6 +257,7 @@ def test_calls_time_out_while_the_master_is_unavailable(node):
         mount.close()
 
 
+@pytest.mark.slow
 def test_closing_an_empty_file_fails_if_it_cannot_be_persisted(node):
     with mounted(node) as mount:
         with open(mount.point / "before", "wb"):
@@ -269,6 +273,7 @@ def test_closing_an_empty_file_fails_if_it_cannot_be_persisted(node):
         assert (mount.point / "before").read_bytes() == b""
 
 
+@pytest.mark.slow
 def test_a_duplicated_or_inherited_descriptor_stays_writable(make_node):
     for write_type in ("CACHE_THROUGH", "ASYNC_THROUGH", "MUST_CACHE"):
         node = make_node({"alluxio.user.file.writetype.default": write_type}).start()
@@ -323,6 +328,7 @@ def test_cache_only_data_survives_a_killed_worker(make_node, write_type):
     assert not any(node.ufs.iterdir())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("write_type", ["ASYNC_THROUGH", "CACHE_THROUGH"])
 def test_renames_race_with_the_end_of_a_write(make_node, write_type):
     """The rename races with persisting the file, committing it and reporting its blocks."""
@@ -365,6 +371,7 @@ def count_waiting(process):
         return 0  # a thread just exited; the caller retries
 
 
+@pytest.mark.slow
 def test_a_hung_ufs_does_not_block_other_writes(make_node):
     """The UFS is a stopped FUSE mount of another cluster."""
     other = make_node().start()

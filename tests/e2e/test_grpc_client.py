@@ -218,6 +218,7 @@ def test_unary_echo(server, probe, group, size):
     assert expected is None or answer[2] == f"{expected:08x}"
 
 
+@pytest.mark.slow
 def test_many_calls_at_once_are_all_answered(server, probe):
     assert probe(server).ask("unary /test.Test/echo 100 60000 3000 0").startswith("OK 300000 ")
 
@@ -248,6 +249,7 @@ def test_a_client_stream_gets_one_answer(server, probe):
         f"OK count=1 bytes={len('30 6000000')} ")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("group", ["rpc", "streaming"])
 def test_messages_of_50_mb_go_both_ways(server, probe, group):
     running = probe(server, group)
@@ -256,6 +258,7 @@ def test_messages_of_50_mb_go_both_ways(server, probe, group):
         "OK count=1 bytes=50000000 ")
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("group", ["rpc", "streaming"])
 @pytest.mark.parametrize("capacity,minimum", [(1000, 1), (4096, 4096), (300_000, 300_000),
                                               (1_000_000, 1), (4_000_000, 4_000_000)])
@@ -270,6 +273,7 @@ def test_fill_concatenates_the_field_of_all_messages(server, probe, group, capac
                 == f"OK bytes={total} crc={crc:08x}")
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("capacity", [100_000, 262_144, 1_048_576, 4_000_000])
 def test_fill_of_large_messages_is_the_same_by_every_path(server, probe, capacity):
     running = probe(server, "streaming")
@@ -443,6 +447,7 @@ def start_server_process(address):
     return process, process.stdout.readline().strip()
 
 
+@pytest.mark.slow
 def test_a_killed_server_is_unavailable_until_restarted(probe):
     process, address = start_server_process(own_address())
     running = probe(address, auth="auth")

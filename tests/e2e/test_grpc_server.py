@@ -190,6 +190,7 @@ def test_parts_are_released_once_each():
     running.finish()
 
 
+@pytest.mark.slow
 def test_many_small_messages_stream(channel):
     assert sum(len(message) for message in stream(channel, b"20000 10 0")) == 200_000
 
@@ -250,6 +251,7 @@ def test_streams_share_a_connection_fairly(channel):
     long.cancel()
 
 
+@pytest.mark.slow
 @pytest.mark.sanitized
 def test_calls_from_many_threads(server):
     def work(number):

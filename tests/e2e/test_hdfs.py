@@ -13,7 +13,8 @@ from conftest import binaries, random_bytes, wait_until
 from mounts import mounted, needs_fuse
 from real_hdfs import AHEAD, Hdfs, build
 
-pytestmark = [pytest.mark.xdist_group("hdfs"),
+pytestmark = [pytest.mark.slow,
+              pytest.mark.xdist_group("hdfs"),
               pytest.mark.skipif(shutil.which("mvn") is None or shutil.which("javac") is None,
                                  reason="no Maven or no JDK: scripts/install-deps.sh java")]
 

@@ -15,7 +15,7 @@ from conftest import Daemon, stop_process, wait_until
 from mounts import mounted, needs_fuse
 from netns import Host
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.slow(keep=1)]
 
 ELSEWHERE = ["alluxio.user.short.circuit.enabled=false"]  # as on a host without the writer's worker
 SOON_S = 5  # much shorter than any timeout of the mount

@@ -14,7 +14,7 @@ from mounts import mounted, needs_fuse
 from master_calls import fails
 from wire import Channel
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.slow(keep=1)]
 
 
 def tree(top):
@@ -133,6 +133,7 @@ def test_another_mount_sees_a_replaced_link_at_once(node, mount):
             assert os.readlink(there) == "v1" and there.read_text() == "v1"
 
 
+@pytest.mark.slow
 def test_trees_with_links_are_copied_as_they_are(node, mount):
     source = node.directory / "source"
     (source / "lib" / "node_modules" / ".bin").mkdir(parents=True)
@@ -182,6 +183,7 @@ def test_metadata_sync_follows_a_change_of_file_type(node):
         assert os.listdir(seen) == ["f"]
 
 
+@pytest.mark.slow
 def test_links_survive_restarts_a_new_metastore_and_a_restore(node):
     with mounted(node) as mount:
         (mount.point / "d").mkdir()

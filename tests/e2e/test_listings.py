@@ -169,6 +169,7 @@ def test_fstat_works_while_another_client_renames_the_parent(node, mount):
             os.close(directory)
 
 
+@pytest.mark.slow
 def test_rm_removes_a_tree_that_another_client_renames(node, mount):
     """Or rm(1) reports a failure: its last step removes the top directory by its original name."""
     fill(mount.point / "d", 60)
@@ -219,6 +220,7 @@ def move(folder):
     (folder / "d").rename(folder / "moved")
 
 
+@pytest.mark.slow
 def test_the_first_listing_is_complete_during_a_rename(node, mount):
     """The master lists the UFS, where the directory may already have its new name."""
     for at in range(60):
@@ -231,6 +233,7 @@ def test_the_first_listing_is_complete_during_a_rename(node, mount):
             mover.join()
 
 
+@pytest.mark.slow
 def test_a_listing_offset_survives_removals_and_additions(node, mount):
     """Reads like an NFS server, which reopens the directory for each request."""
     names = fill(node.ufs / "d", 400)

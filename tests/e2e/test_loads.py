@@ -6,6 +6,8 @@ import subprocess
 import threading
 import time
 
+import pytest
+
 from conftest import Daemon, cache_file_of, flip_bit, free_ports, wait_until, web_json, worker_metric
 from wire import ROOT, Channel, job_master_pb2
 
@@ -137,6 +139,7 @@ def decommission_worker(node):
         assert node.alluxio("fs", "cat", path).stdout == "only here\n" * 200000
 
 
+@pytest.mark.slow
 def test_a_load_survives_a_killed_master_and_reports_failed_files(make_node):
     job_port, = free_ports(1)
     node = make_node({"alluxio.user.block.size.bytes.default": "1MB",
@@ -232,6 +235,7 @@ def copy_slowly(node):
     wait_until(lambda: node.alluxio("fs", "ls", "/slow-large").stdout == "", "the worker abandons the copy")
 
 
+@pytest.mark.slow(keep=1)
 def test_jobs_larger_than_the_cache(make_node):
     node = make_node({"alluxio.worker.ramdisk.size": "8MB"}).start()
     for name in "xyz":

@@ -6,6 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 
+import pytest
+
 from conftest import iterations
 from master_calls import (ALREADY_EXISTS, ALWAYS_SYNC, ASYNC_THROUGH, CACHE_THROUGH,
                           FAILED_PRECONDITION, FakeWorker, INVALID_ARGUMENT, MUST_CACHE, NOT_FOUND,
@@ -160,6 +162,7 @@ def test_a_partial_listing_does_not_begin_in_a_private_directory(root, alice):
         assert [info.path for info in found.fileInfos] == ["/home/b", "/home/b/known"]
 
 
+@pytest.mark.slow
 def test_an_ordinary_user_can_remove_a_tree_of_maximum_depth(node, root, alice):
     """The removal visits every directory in the namespace and, if persisted, in the UFS."""
     root.fs("CreateDirectory", path="/t", options={"mode": mode(0o777)})
@@ -271,6 +274,7 @@ def test_a_retried_set_attribute_does_not_undo_a_later_one(node, root):
     root.fs("SetAttribute", path="/f", options=first)
 
 
+@pytest.mark.slow
 def test_a_directory_whose_removal_fails_stays_in_the_ufs(node, root):
     """The removal races with the creation of a child that is not in the UFS."""
     kept = 0

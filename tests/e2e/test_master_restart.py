@@ -115,6 +115,7 @@ def listed(node):
     return paths
 
 
+@pytest.mark.slow
 def test_the_metastore_may_be_changed_between_two_starts(make_node):
     node = make_node({"alluxio.master.journal.checkpoint.period.entries": "100"})
     node.format_master()
@@ -129,6 +130,7 @@ def test_the_metastore_may_be_changed_between_two_starts(make_node):
     assert (node.work / "metastore" / "namespace" / "CURRENT").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("properties", [{}, {"alluxio.master.metastore.inode.cache.max.size": "0",
                                              "alluxio.master.metastore.rocks.inode.cache.size": "4096",
                                              "alluxio.master.metastore.rocks.edge.cache.size": "4096"}],
@@ -157,6 +159,7 @@ def test_every_call_finds_inodes_that_are_only_on_disk(make_node, properties):
     assert listed(node) == {path for path in made if not path.startswith("/a/d5/")}
 
 
+@pytest.mark.slow
 def test_a_lost_or_damaged_metastore_is_rebuilt_from_the_journal(make_node):
     node = make_node({"alluxio.master.metastore": "ROCKS",
                       "alluxio.master.journal.checkpoint.period.entries": "100"})

@@ -95,6 +95,7 @@ def test_each_registration_message_is_acknowledged_before_the_stream_ends(node, 
     assert [root.status(f"/{name}").inAlluxioPercentage for name in "abc"] == [100] * 3
 
 
+@pytest.mark.slow
 def test_a_registration_of_a_million_blocks_is_accepted(root):
     blocks = [number << 24 for number in range(1000, 1000 + iterations(1_000_000))]
     worker = FakeWorker(root)
@@ -221,6 +222,7 @@ def test_workers_receive_the_cache_share_and_policy_of_each_path(root):
     assert by_path["/parted"].ufs_path == by_path["/"].ufs_path + "/parted"
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("key, value", [
     ("alluxd.worker.cache.percent", "101"),
     ("alluxio.user.file.readtype.default", "SOMETIMES"),
@@ -478,6 +480,7 @@ def test_a_ttl_frees_once_and_only_persisted_files(node, root):
     assert root.status("/unpersisted").ttl == 1
 
 
+@pytest.mark.slow(keep=1)
 def test_files_are_lost_with_their_worker_and_recover_when_it_returns(make_node):
     node = make_node({**FAST, "alluxio.master.worker.timeout": WORKER_TIMEOUT})
     node.format_master()
@@ -502,6 +505,7 @@ def test_files_are_lost_with_their_worker_and_recover_when_it_returns(make_node)
     root.close()
 
 
+@pytest.mark.slow
 def test_files_of_a_worker_that_died_with_the_master_are_lost(make_node):
     """The restarted master never knew that worker, so it sees no worker time out."""
     node = make_node({**FAST, "alluxio.master.worker.timeout": WORKER_TIMEOUT})

@@ -155,6 +155,7 @@ def test_create_does_not_shadow_an_unloaded_ufs_file(node, root):
     fails(ALREADY_EXISTS, root.fs, "CreateDirectory", path="/d")
 
 
+@pytest.mark.slow
 def test_a_large_ufs_directory_is_listed_completely(node, root):
     directory = node.ufs / "big"
     directory.mkdir()
@@ -286,6 +287,7 @@ def test_a_hung_ufs_does_not_block_other_requests(stuck_node, tmp_path):
     channel.close()
 
 
+@pytest.mark.slow
 def test_a_hung_ufs_does_not_block_shutdown(stuck_node):
     node = stuck_node
     channel = Channel(node.master_address)
@@ -536,6 +538,7 @@ def test_a_replace_in_the_ufs_is_serialized_with_namespace_only_changes(node, ro
         assert (node.ufs / path[1:]).exists() == (number % 2 == 1 and codes[0] == grpc.StatusCode.OK)
 
 
+@pytest.mark.slow
 def test_concurrent_changes_and_syncs_lose_nothing(node, root):
     """Files are renamed and removed while other clients continuously sync the same directories."""
     always = common(syncIntervalMs=ALWAYS_SYNC)

@@ -34,6 +34,7 @@ def patient_masters(make_node):
     return Masters(make_node, properties=PATIENT).start()
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.sanitized
 def test_nothing_acknowledged_is_lost_when_leaders_are_killed(masters):
     pauses = []
@@ -47,6 +48,7 @@ def test_nothing_acknowledged_is_lost_when_leaders_are_killed(masters):
     assert max(pauses) < DEADLINE_S / 4  # scripts/bench/failover.py measures them
 
 
+@pytest.mark.slow(keep=1)
 def test_a_leader_that_hung_serves_no_stale_reads(patient_masters):
     masters = patient_masters
     old = masters.wait_for_leader()
@@ -127,6 +129,7 @@ def persist_empty(channel, path):
     channel.fs("ScheduleAsyncPersistence", path=path)
 
 
+@pytest.mark.slow
 def test_changes_interrupted_by_the_leaders_death_are_applied_once(patient_masters):
     """A client that retries a change gets its result, even if another client runs a metadata sync
     first. A file that was being persisted does not reappear after its removal. A rename starts in
@@ -205,6 +208,7 @@ def test_changes_interrupted_by_the_leaders_death_are_applied_once(patient_maste
         worker.send_signal(signal.SIGCONT)
 
 
+@pytest.mark.slow(keep=1)
 def test_standbys_redirect_clients_and_know_every_block(patient_masters):
     masters = patient_masters
     leader = masters.wait_for_leader()
@@ -242,6 +246,7 @@ def test_standbys_redirect_clients_and_know_every_block(patient_masters):
     assert masters.node.alluxio("fs", "cat", "/f").stdout == "x" * 100000
 
 
+@pytest.mark.slow
 def test_masters_log_unreachable_peers_and_the_leader_once(masters):
     def address(master):
         return f"{master.host.address}:{master.properties['alluxio.master.embedded.journal.port']}"
@@ -289,6 +294,7 @@ def test_the_leader_index_metric_uses_the_journal_addresses(make_node):
         wait_until(names_it, f"{url} names the leader, and has cluster metrics only on the leader")
 
 
+@pytest.mark.slow
 def test_a_reformatted_master_catches_up_while_the_others_serve(masters):
     emptied = masters.standbys()[0]
     with Writers(masters, 4) as writers:
@@ -315,6 +321,7 @@ def forget_votes(log):
         file.write(b"damaged")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("damage", [cut, Path.unlink, forget_votes])
 def test_a_master_with_a_damaged_log_rejoins_after_a_format(masters, damage):
     """A backup of the log, or its undamaged part, would lack entries that the master
@@ -334,6 +341,7 @@ def test_a_master_with_a_damaged_log_rejoins_after_a_format(masters, damage):
     wait_until(lambda: "journal_joined" in standby.master.text(), "the standby has caught up")
 
 
+@pytest.mark.slow
 def test_quorum_info_leadership_transfer_and_member_removal(patient_masters):
     masters = patient_masters
     leader = masters.wait_for_leader()
@@ -361,6 +369,7 @@ def test_quorum_info_leadership_transfer_and_member_removal(patient_masters):
     assert len(info()) == 2
 
 
+@pytest.mark.slow
 def test_commands_report_that_there_is_no_leader(masters):
     def command_output():
         return masters.node.alluxio("fs", "ls", "/", "-Dalluxio.user.rpc.retry.max.duration=1s",
@@ -386,6 +395,7 @@ def test_a_master_missing_from_the_journal_addresses_reports_it(make_node):
     assert f"127.0.0.1:{node.properties['alluxio.master.embedded.journal.port']}" in answer.stderr
 
 
+@pytest.mark.slow
 def test_new_masters_report_what_the_cluster_waits_for(make_node):
     masters = Masters(make_node)
     one, two, three = masters.masters
@@ -412,6 +422,7 @@ def test_new_masters_report_what_the_cluster_waits_for(make_node):
     masters.wait_for_leader()
 
 
+@pytest.mark.slow
 def test_clients_and_workers_discover_a_master_added_later(make_node):
     """Their configuration lacks the new master. They learn of it from the configured ones."""
     masters = Masters(make_node, properties={
@@ -458,6 +469,7 @@ def test_clients_and_workers_discover_a_master_added_later(make_node):
     assert node.alluxio("fs", "cat", "/f").stdout == "only in the cache"
 
 
+@pytest.mark.slow
 def test_clients_agree_on_one_of_two_clusters(make_node):
     """Two masters that do not know each other, and clients that reach both."""
     less, more = make_node(), make_node()

@@ -17,7 +17,7 @@ import pytest
 from conftest import WRITE_TYPES, iterations, master_metric, random_bytes, wait_until, worker_metric
 from mounts import Mount, mounted, needs_fuse
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.slow(keep=1)]
 
 PAGE = 1 << 20
 BLOCK = 4 << 20  # small blocks, so that multi-block files are quick to create
@@ -83,6 +83,7 @@ def test_written_data_reads_back_with_every_write_type(node, write_type):
             assert not any(node.ufs.iterdir())
 
 
+@pytest.mark.slow
 @pytest.mark.sanitized
 def test_trees_are_equal_both_ways(node, mount, tmp_path):
     make_tree(node.ufs / "in")
@@ -295,6 +296,7 @@ def test_a_killed_mount_can_be_mounted_again(node, mount):
         again.close()
 
 
+@pytest.mark.slow
 def test_listing_a_large_directory(node, mount):
     folder = node.ufs / "large"
     folder.mkdir()
@@ -352,6 +354,7 @@ def test_times_set_during_a_write_reach_the_ufs(node):
                    for number in range(20))
 
 
+@pytest.mark.slow
 def test_modes_set_during_a_persist_reach_the_ufs(node):
     """A few of the thousand chmod calls race with the completion of the persist."""
     with mounted(node, properties=["alluxio.user.file.writetype.default=ASYNC_THROUGH"]) as mount:

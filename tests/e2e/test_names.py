@@ -15,7 +15,7 @@ from conftest import iterations, stop_process, wait_until
 from mounts import mounted, needs_fuse
 from wire import Channel
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.slow(keep=1)]
 
 OLD, NEW = b"old" * 1000, b"new!" * 500
 NAME_CACHE_S = 1.2  # how long a mount caches a name
@@ -111,6 +111,7 @@ def test_a_name_removed_by_another_client_can_be_recreated(node, mount):
         path.read_bytes()
 
 
+@pytest.mark.slow
 @pytest.mark.sanitized
 def test_truncating_opens_race_with_unlink_and_rename(mount):
     """In any order, every remaining name can be opened and no data is lost."""
@@ -355,6 +356,7 @@ def test_an_append_follows_another_clients_append(node, mount):
         assert (mount.point / "f").read_bytes() == b"first 001122"
 
 
+@pytest.mark.slow
 def test_appends_during_renames_go_to_the_end_of_the_file(mount):
     names = [mount.point / "log", mount.point / "log.1"]
     names[0].write_bytes(b"")
@@ -405,6 +407,7 @@ for number in range(200):
 """
 
 
+@pytest.mark.slow
 def test_handled_signals_do_not_make_calls_fail(mount):
     subprocess.run(["/usr/bin/python3", "-c", HANDLES_SIGNALS, mount.point], check=True, timeout=240)
 

@@ -13,7 +13,7 @@ import pytest
 from conftest import iterations, wait_until
 from mounts import mounted, needs_fuse
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.slow(keep=1)]
 
 READ, WRITE, BOTH = os.O_RDONLY, os.O_WRONLY, os.O_RDWR
 WAYS = {"read": READ, "write": WRITE, "both": BOTH, "append": WRITE | os.O_APPEND | os.O_CREAT,
@@ -39,6 +39,7 @@ def use(fd, flags):
         assert os.write(fd, b"+") == 1
 
 
+@pytest.mark.slow
 def test_no_open_fails_because_the_file_is_already_open(node, options):
     with mounted(node, options=options) as mount:
         for where, root in (("ufs", node.ufs), ("mount", mount.point)):

@@ -15,7 +15,8 @@ from mounts import mounted, needs_fuse
 from netns import LOOPBACK, Host
 from wire import Channel, block_worker_pb2
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="becomes other users")
+pytestmark = [pytest.mark.slow(keep=1),
+              pytest.mark.skipif(os.geteuid() != 0, reason="becomes other users")]
 
 NOBODY = 65534
 DATA = b"some bytes\n" * 1000
@@ -360,6 +361,7 @@ def owner(path):
     return status.st_uid, status.st_gid
 
 
+@pytest.mark.slow
 @needs_fuse
 @pytest.mark.parametrize("write_type", ["CACHE_THROUGH", "ASYNC_THROUGH"])
 def test_a_file_belongs_to_its_creator_even_without_a_user_name(make_node, write_type):

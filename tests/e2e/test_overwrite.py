@@ -9,7 +9,7 @@ import pytest
 from conftest import RETRY, WRITE_TYPES, Node, wait_until
 from mounts import mounted, needs_fuse
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.xdist_group("overwrite")]  # starts the shared mounts once
 
 OLD, NEW = b"old checkpoint", b"NEW CHECKPOINT"  # checkpoints of one model have the same length
 HOSTS = {"local": [], "remote": ["alluxio.user.short.circuit.enabled=false"]}

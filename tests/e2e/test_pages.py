@@ -100,7 +100,7 @@ addEventListener("unhandledrejection", (event) => errors.push(String(event.reaso
 
 
 @pytest.mark.skipif(shutil.which("chromium") is None, reason="no chromium")
-@pytest.mark.skipif("ALLUXD_FEWER" in os.environ, reason="a browser is slow: with scripts/test.sh all")
+@pytest.mark.slow
 def test_a_browser_shows_each_page(make_node):
     node = make_node().start()
     (node.ufs / "folder").mkdir()

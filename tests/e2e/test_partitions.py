@@ -15,7 +15,7 @@ from masters import Cluster
 from mounts import mounted, needs_fuse
 from wire import Channel
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.slow]
 
 ROUNDS = int(os.environ.get("PARTITION_ROUNDS", "1"))
 FAULT_S = 3

@@ -15,6 +15,8 @@ from conftest import DEADLINE_S, WRITE_TYPES, master_metric, stop_process, wait_
 from mounts import mounted, needs_fuse
 from wire import Channel, block_worker_pb2, common_pb2, file_system_master_pb2 as fs_pb2
 
+pytestmark = pytest.mark.slow(keep=1)
+
 ALWAYS = fs_pb2.FileSystemMasterCommonPOptions(syncIntervalMs=0)
 
 
@@ -170,6 +172,7 @@ def test_times_and_modes_set_at_any_moment_reach_the_ufs(node, root, tmp_path):
     wait_until(lambda: not mismatches(), "all attributes are in the UFS")
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.sanitized
 def test_renames_and_deletes_race_with_persists(node, root, tmp_path):
     source = local_tree(tmp_path / "in", 90)
@@ -211,6 +214,7 @@ def test_renames_and_deletes_race_with_persists(node, root, tmp_path):
     assert all(info.inAlluxioPercentage == 100 for info in there.values())
 
 
+@pytest.mark.slow
 def test_a_tree_that_is_being_persisted_can_be_deleted_and_renamed(node, root, tmp_path):
     source = local_tree(tmp_path / "in", 40)
     for round_number in range(3):
@@ -227,6 +231,7 @@ def test_a_tree_that_is_being_persisted_can_be_deleted_and_renamed(node, root, t
         f"/new{number}" for number in range(3)}
 
 
+@pytest.mark.slow
 def test_directories_that_move_before_they_are_persisted_leave_nothing_behind(node, root):
     """The renames race with the creation of the directories in the UFS."""
     numbers = range(200)
@@ -556,6 +561,7 @@ def test_a_file_in_blocks_on_several_workers_is_persisted(spread):
     assert after.fileId == before.fileId and after.inAlluxioPercentage == 100
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["died", "stood still"])
 def test_a_file_is_persisted_when_the_holder_of_a_block_is_back(spread, how):
     lost = spread.workers[2]

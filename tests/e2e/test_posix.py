@@ -15,7 +15,7 @@ import pytest
 from conftest import WRITE_TYPES, free_ports, iterations, wait_until, worker_metric
 from mounts import mounted, needs_fuse
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.slow(keep=1)]
 
 
 def with_type(write_type):
@@ -92,6 +92,7 @@ def test_an_open_file_keeps_its_inode_number_while_others_write_to_it(mount):
         assert first.read() == b"two"
 
 
+@pytest.mark.slow
 def test_concurrent_opens_write_to_the_same_version(mount):
     """If each open of the closed file started its own version, only the last one would survive."""
     file = mount.point / "f"
@@ -111,6 +112,7 @@ def test_concurrent_opens_write_to_the_same_version(mount):
     assert file.read_bytes() == bytes([iterations(250)] * 8)
 
 
+@pytest.mark.slow
 def test_concurrent_truncating_opens_all_succeed(mount):
     """Each open replaces the existing file. No open may fail because of that, and one file
     remains."""
@@ -219,6 +221,7 @@ def test_a_file_that_does_not_fit_in_the_cache_is_written_through(make_node, opt
         assert sorted(os.listdir(mount.point)) == ["copy", "source"]
 
 
+@pytest.mark.slow
 def test_a_file_is_written_through_if_no_worker_can_hold_a_block(make_node):
     node = make_node({"alluxio.worker.ramdisk.size": "24MB"}).start()  # a block has 64 MB
     remote = "alluxio.user.short.circuit.enabled=false"
@@ -389,6 +392,7 @@ def test_reads_of_a_renamed_file_do_not_use_the_new_file_at_its_old_path(node, l
         assert (other.point / "f").read_bytes() == new
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lease", ["true", "false"])
 def test_a_file_that_was_just_replaced_can_be_read(node, lease):
     """The mount still caches the old file's metadata when it opens the path."""
@@ -437,6 +441,7 @@ def test_a_path_that_is_too_long_for_a_system_call_can_be_read(make_node):
     assert node.alluxio("fs", "cat", "/" + "/".join(names + ["f" * 60])).stdout == "content"
 
 
+@pytest.mark.slow
 def test_a_concurrent_listing_does_not_resurrect_a_removed_name(mount):
     """The entry in a listing may predate the removal."""
     folder = mount.point / "d"

@@ -72,6 +72,7 @@ def wait_for_prefetch(mount, seconds=5):
         time.sleep(0.01)
 
 
+@pytest.mark.slow(keep=1)
 def test_a_tree_read_in_order_is_prefetched(make_node):
     node = make_node().start()
     names = make_tree(node)
@@ -89,6 +90,7 @@ def test_a_tree_read_in_order_is_prefetched(make_node):
     assert worker_metric(node, "BytesReadUfsAll") == total  # nothing is read twice
 
 
+@pytest.mark.slow
 def test_a_shuffled_tree_is_fetched_before_it_is_read(make_node):
     node = make_node().start()
     names = make_tree(node)
@@ -103,6 +105,7 @@ def test_a_shuffled_tree_is_fetched_before_it_is_read(make_node):
     assert worker_metric(node, "BytesReadUfsAll") == total  # nothing is read twice
 
 
+@pytest.mark.slow
 def test_nothing_is_prefetched_when_disabled(make_node):
     node = make_node().start()
     names = make_tree(node)
@@ -139,6 +142,7 @@ def test_a_file_cached_by_another_worker_after_a_listing_is_read_from_it(make_no
         second.stop()
 
 
+@pytest.mark.slow
 def test_a_tree_larger_than_the_cache_is_read_correctly_each_time(make_node):
     node = make_node({"alluxio.worker.ramdisk.size": "16MB"}).start()
     names = make_tree(node)  # about 60 MB
@@ -148,6 +152,7 @@ def test_a_tree_larger_than_the_cache_is_read_correctly_each_time(make_node):
                 assert mount.read(*name) == content(*name)
 
 
+@pytest.mark.slow
 @pytest.mark.sanitized
 def test_files_change_or_disappear_while_others_are_read(make_node):
     node = make_node().start()

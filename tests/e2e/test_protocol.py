@@ -69,6 +69,7 @@ def disguise(serve):
     return start
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("masters", [1, 3])
 def test_a_master_refuses_commands_and_workers(master_node, disguise, masters):
     node = master_node

@@ -119,6 +119,7 @@ def test_missing_or_empty_directory_is_rejected(quickstart, tmp_path):
     assert quickstart.nothing_left()
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("which", [0, 1, 3, 4])  # a single master does not open the journal port
 def test_port_in_use(quickstart, which):
     with socket.socket() as taken:
@@ -130,6 +131,7 @@ def test_port_in_use(quickstart, which):
     assert quickstart.nothing_left()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("moment", ["Counting", "Starting master", "Starting worker", "Successfully mounted",
                                     "for the first time", "Comparing"])
 def test_ctrl_c_cleans_up(quickstart, moment):

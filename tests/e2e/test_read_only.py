@@ -16,7 +16,7 @@ from conftest import DEADLINE_S, free_ports, master_metric, stop_process, wait_u
 from mounts import mounted, needs_fuse
 from test_prefetch import metrics
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.slow(keep=1)]
 
 
 @pytest.fixture
@@ -313,6 +313,7 @@ def test_listing_includes_names_loaded_from_the_ufs(node):
         assert sorted(os.listdir(mount.point / "d")) == ["new", "old"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("short_circuit", ["true", "false"])
 def test_readers_never_see_mixed_or_stale_data(node, short_circuit):
     """Three readers loop over the files while their contents and lengths change."""

@@ -10,6 +10,8 @@ from load import loaded, told
 from masters import Cluster, Writers
 from mounts import mounted, needs_fuse
 
+pytestmark = pytest.mark.slow
+
 ROUNDS = int(os.environ.get("RESTART_ROUNDS", "1"))
 
 

@@ -20,7 +20,8 @@ from test_storage_faults import test_close_reports_a_failed_mmap_writeback as ch
 
 SLOW = 5 if os.environ.get("ALLUXD_SLOW") else 1
 PARAMETER = "/sys/module/fuse/parameters/enable_uring"
-pytestmark = [needs_fuse, pytest.mark.xdist_group("ring"), pytest.mark.skipif(
+pytestmark = [pytest.mark.slow(keep=1),
+              needs_fuse, pytest.mark.xdist_group("ring"), pytest.mark.skipif(
     not os.access(PARAMETER, os.W_OK), reason="this kernel has no FUSE over io_uring, or only root may turn it on")]
 
 

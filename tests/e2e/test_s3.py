@@ -12,41 +12,42 @@ import pytest
 
 from conftest import RETRY, WRITE_TYPES, binaries, random_bytes, wait_until
 from mounts import mounted, needs_fuse
-from real_ceph import needs_ceph
+from real_ceph import needs_gateway
 
-pytestmark = needs_ceph
-
-
-def options(ceph):
-    return [f"alluxio.underfs.s3.endpoint={ceph.env['S3_ENDPOINT']}",
-            f"s3a.accessKeyId={ceph.env['S3_ACCESS_KEY']}", f"s3a.secretKey={ceph.env['S3_SECRET_KEY']}"]
+pytestmark = needs_gateway
 
 
-def keys(ceph, bucket):
-    return re.findall("<Key>([^<]*)", ceph.s3("GET", f"{bucket}?list-type=2").decode())
+def options(gateway):
+    return [f"alluxio.underfs.s3.endpoint={gateway.env['S3_ENDPOINT']}",
+            f"s3a.accessKeyId={gateway.env['S3_ACCESS_KEY']}", f"s3a.secretKey={gateway.env['S3_SECRET_KEY']}"]
 
 
-@pytest.fixture
-def bucket(ceph):
-    return ceph.bucket()
+def keys(gateway, bucket):
+    return re.findall("<Key>([^<]*)", gateway.s3("GET", f"{bucket}?list-type=2").decode())
 
 
 @pytest.fixture
-def node(make_node, ceph, bucket):
+def bucket(gateway):
+    return gateway.bucket()
+
+
+@pytest.fixture
+def node(make_node, gateway, bucket):
     """A node with the bucket mounted on /s3."""
     node = make_node().start()
-    node.alluxio("fs", "mount", *[word for option in options(ceph) for word in ("--option", option)],
+    node.alluxio("fs", "mount", *[word for option in options(gateway) for word in ("--option", option)],
                  "/s3", f"s3://{bucket}/")
     return node
 
 
-def test_s3_passes_the_ufs_suite(ceph, bucket):
+@pytest.mark.slow
+def test_s3_passes_the_ufs_suite(gateway, bucket):
     subprocess.run([binaries().parent / "tests/ufs_test_ufs_suite", "--few", f"s3a://{bucket}/prefix",
-                    "alluxio.underfs.listing.length=40", *options(ceph)], check=True)
+                    "alluxio.underfs.listing.length=40", *options(gateway)], check=True)
 
 
 @needs_fuse
-def test_a_bucket_is_changed_from_both_sides(ceph, bucket, node):
+def test_a_bucket_is_changed_from_both_sides(gateway, bucket, node):
     large = random_bytes(random.Random(1), 20_000_000)  # three parts
     with mounted(node) as mount:
         s3 = mount.point / "s3"
@@ -54,14 +55,14 @@ def test_a_bucket_is_changed_from_both_sides(ceph, bucket, node):
         (s3 / "new/sub/large").write_bytes(large)
         (s3 / "new/small").write_text("small")
         (s3 / "new").rename(s3 / "moved")
-        wait_until(lambda: keys(ceph, bucket) == ["moved/", "moved/small", "moved/sub/", "moved/sub/large"],
+        wait_until(lambda: keys(gateway, bucket) == ["moved/", "moved/small", "moved/sub/", "moved/sub/large"],
                    "the bucket has the renamed tree")
-        assert ceph.s3("GET", f"{bucket}/moved/sub/large") == large
+        assert gateway.s3("GET", f"{bucket}/moved/sub/large") == large
         # Another S3 client overwrites an object with the same length, adds some and deletes one.
-        ceph.s3("PUT", f"{bucket}/moved/small", b"SMALL")
-        ceph.s3("PUT", f"{bucket}/other/x", b"other")
-        ceph.s3("DELETE", f"{bucket}/moved/sub/large")
-        ceph.s3("PUT", f"{bucket}/moved/open", large)
+        gateway.s3("PUT", f"{bucket}/moved/small", b"SMALL")
+        gateway.s3("PUT", f"{bucket}/other/x", b"other")
+        gateway.s3("DELETE", f"{bucket}/moved/sub/large")
+        gateway.s3("PUT", f"{bucket}/moved/open", large)
         node.alluxio("fs", "ls", "-R", "-f", "/s3")
         with open(s3 / "moved/open", "rb") as reader:
             (s3 / "moved/open").unlink()
@@ -72,14 +73,15 @@ def test_a_bucket_is_changed_from_both_sides(ceph, bucket, node):
         for path in (s3 / "moved/small", s3 / "other/x"):
             path.unlink()
         (s3 / "moved/sub").rmdir()
-        assert keys(ceph, bucket) == ["moved/", "other/"]
+        assert keys(gateway, bucket) == ["moved/", "other/"]
 
 
-def test_recursive_listing_matches_per_directory_listings(ceph, bucket, make_node):
+@pytest.mark.slow
+def test_recursive_listing_matches_per_directory_listings(gateway, bucket, make_node):
     """The master uses different code for recursive and single-directory listings."""
     node = make_node().start()
     mount_options = ["--option", "alluxio.underfs.listing.length=7"]  # forces many pages
-    mount_options += [word for option in options(ceph) for word in ("--option", option)]
+    mount_options += [word for option in options(gateway) for word in ("--option", option)]
 
     def list_entries(path, *flags):
         """Return the size, kind and name of each entry below `path`."""
@@ -104,43 +106,43 @@ def test_recursive_listing_matches_per_directory_listings(ceph, bucket, make_nod
     for name in ["a/b/c/d/e", "a/b.c/x", "a/b-c/x", "a/b/c.txt", "file", "file/hidden", "slashes//x", "slashes/y",
                  ".alluxio_tmp.x/y", "deep/.alluxio_tmp.z", *(f"many/{i:02}/{i % 3}" for i in range(20)),
                  *(f"large/{i:02}" for i in range(20)), "large/1/2/3", "z"]:
-        ceph.s3("PUT", f"{bucket}/{name}", b"x")
+        gateway.s3("PUT", f"{bucket}/{name}", b"x")
     for name in ["marker/", "a/marker/", "a/b/", "a/file", "both", "both/x/y"]:
-        ceph.s3("PUT", f"{bucket}/{name}")
+        gateway.s3("PUT", f"{bucket}/{name}")
     remount()
     assert {"a/marker", "both/x/y", "many/19/1", "large/1/2/3", "slashes/y"} < names_in(list_entries("/s3", "-R"))
     for name in ["a/b/c/d/e", "a/b/", "many/07/1", "large/1/2/3", "large/00", "marker/"]:
-        ceph.s3("DELETE", f"{bucket}/{name}")
+        gateway.s3("DELETE", f"{bucket}/{name}")
     for name in ["many/07", "many/08/new/x", "large/1", "z/1"]:
-        ceph.s3("PUT", f"{bucket}/{name}", b"new")
+        gateway.s3("PUT", f"{bucket}/{name}", b"new")
     names = names_in(list_entries("/s3", "-R", "-f"))
     assert "many/08/new/x" in names and "marker" not in names and "a/b/c/d" not in names
 
 
-def test_each_write_type_persists_as_specified(ceph, bucket, node, tmp_path):
+def test_each_write_type_persists_as_specified(gateway, bucket, node, tmp_path):
     source = tmp_path / "source"
     source.write_bytes(random_bytes(random.Random(2), 9_000_000))
     for write_type in WRITE_TYPES:
         node.alluxio("fs", f"-Dalluxio.user.file.writetype.default={write_type}", "copyFromLocal",
                      str(source), f"/s3/{write_type}")
         if write_type == "ASYNC_THROUGH":
-            wait_until(lambda: "ASYNC_THROUGH" in keys(ceph, bucket), "the file is persisted")
-        assert (write_type in keys(ceph, bucket)) == (write_type != "MUST_CACHE")
+            wait_until(lambda: "ASYNC_THROUGH" in keys(gateway, bucket), "the file is persisted")
+        assert (write_type in keys(gateway, bucket)) == (write_type != "MUST_CACHE")
         node.alluxio("fs", "copyToLocal", f"/s3/{write_type}", str(tmp_path / write_type))
         assert (tmp_path / write_type).read_bytes() == source.read_bytes()
 
 
-def test_foreign_uploads_are_aborted_only_if_cleanup_is_enabled(ceph, bucket, make_node):
+def test_foreign_uploads_are_aborted_only_if_cleanup_is_enabled(gateway, bucket, make_node):
     node = make_node({"alluxio.underfs.cleanup.interval": "100ms",
                       "alluxio.underfs.s3.intermediate.upload.clean.age": "0s"})
     node.format_master()
     node.start_master()
-    ceph.s3("POST", f"{bucket}/other?uploads=")
-    node.alluxio("fs", "mount", *[word for option in options(ceph) for word in ("--option", option)],
+    gateway.s3("POST", f"{bucket}/other?uploads=")
+    node.alluxio("fs", "mount", *[word for option in options(gateway) for word in ("--option", option)],
                  "/s3", f"s3://{bucket}/")
 
     def uploads():
-        return re.findall("<Key>([^<]*)", ceph.s3("GET", f"{bucket}?uploads=").decode())
+        return re.findall("<Key>([^<]*)", gateway.s3("GET", f"{bucket}?uploads=").decode())
 
     time.sleep(2)  # S3 timestamps are whole seconds: let the upload become old enough
     node.alluxio("fs", "ls", "/s3")
@@ -152,18 +154,19 @@ def test_foreign_uploads_are_aborted_only_if_cleanup_is_enabled(ceph, bucket, ma
     wait_until(lambda: not uploads(), "the upload is aborted")
 
 
-def test_interrupted_directory_rename_leaves_one_complete_copy(ceph, bucket, make_node, tmp_path):
+@pytest.mark.slow
+def test_interrupted_directory_rename_leaves_one_complete_copy(gateway, bucket, make_node, tmp_path):
     node = make_node().start()
     node.alluxio("fs", "mount", "--option", "alluxio.underfs.s3.socket.timeout=1s",
                  "--option", "alluxio.underfs.s3.request.timeout=2s",
                  "--option", "alluxio.underfs.object.store.service.threads=2",
-                 *[word for option in options(ceph) for word in ("--option", option)], "/s3", f"s3://{bucket}/")
+                 *[word for option in options(gateway) for word in ("--option", option)], "/s3", f"s3://{bucket}/")
     names = [f"{number:02}" for number in range(60)]
     for name in names:
         (tmp_path / name).write_text(name)
 
     def count(prefix):
-        return sum(key.startswith(prefix) and key != prefix for key in keys(ceph, bucket))
+        return sum(key.startswith(prefix) and key != prefix for key in keys(gateway, bucket))
 
     def rename(old, new, begun, fail):
         """Start a rename, and inject `fail` from when `begun` holds until the command exits. The
@@ -195,13 +198,14 @@ def test_interrupted_directory_rename_leaves_one_complete_copy(ceph, bucket, mak
     settled("a", "b")
     rename("c", "d", lambda: count("c/") < 60, master_killed)  # while deleting
     settled("c", "d")
-    rename("e", "f", lambda: count("e/") < 60, lambda: ceph.stopped("client.rgw"))
+    rename("e", "f", lambda: count("e/") < 60, lambda: gateway.stopped("client.rgw"))
     settled("e", "f")
 
 
-def test_wrong_key_or_bucket_is_reported_without_leaking_the_secret(ceph, node):
-    endpoint, key_id, secret = options(ceph)
-    other = f"s3://{ceph.bucket()}"
+@pytest.mark.slow
+def test_wrong_key_or_bucket_is_reported_without_leaking_the_secret(gateway, node):
+    endpoint, key_id, secret = options(gateway)
+    other = f"s3://{gateway.bucket()}"
 
     def refused(uri, *wrong):
         done = node.alluxio("fs", "mount", *[word for option in wrong for word in ("--option", option)],
@@ -219,11 +223,12 @@ def test_wrong_key_or_bucket_is_reported_without_leaking_the_secret(ceph, node):
     assert secret.partition("=")[2] not in output
 
 
-def test_mount_warns_of_an_empty_prefix_and_rejects_overlaps(ceph, node, bucket):
-    given = [word for option in options(ceph) for word in ("--option", option)]
-    other = ceph.bucket()
-    ceph.s3("PUT", f"{other}/object", b"x")
-    ceph.s3("PUT", f"{other}/made/", b"")
+@pytest.mark.slow
+def test_mount_warns_of_an_empty_prefix_and_rejects_overlaps(gateway, node, bucket):
+    given = [word for option in options(gateway) for word in ("--option", option)]
+    other = gateway.bucket()
+    gateway.s3("PUT", f"{other}/object", b"x")
+    gateway.s3("PUT", f"{other}/made/", b"")
 
     def mount(path, uri):
         done = node.alluxio("fs", "mount", *given, path, uri, check=False)

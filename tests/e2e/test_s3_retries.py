@@ -10,9 +10,9 @@ import pytest
 from conftest import DEADLINE_S, random_bytes, wait_until
 from fault_proxy import FaultProxy
 from mounts import mounted, needs_fuse
-from real_ceph import needs_ceph
+from real_ceph import needs_gateway
 
-pytestmark = [*needs_ceph, needs_fuse]
+pytestmark = [*needs_gateway, needs_fuse, pytest.mark.slow(keep=1)]
 
 THROUGH = "alluxio.user.file.writetype.default=CACHE_THROUGH"
 NO_WORKER = ["alluxd.worker.lease.socket=/nonexistent", "alluxio.user.hostname=other"]
@@ -20,28 +20,28 @@ CHECKPOINT = random_bytes(random.Random(1), 9_000_000)  # two parts
 
 
 @pytest.fixture
-def bucket(ceph):
-    return ceph.bucket()
+def bucket(gateway):
+    return gateway.bucket()
 
 
 @pytest.fixture
-def proxy(ceph):
-    with FaultProxy(ceph.env["S3_ENDPOINT"]) as proxy:
+def proxy(gateway):
+    with FaultProxy(gateway.env["S3_ENDPOINT"]) as proxy:
         yield proxy
 
 
-def options(ceph, proxy, *more):
+def options(gateway, proxy, *more):
     given = [f"alluxio.underfs.s3.endpoint={proxy.url}",
-             f"s3a.accessKeyId={ceph.env['S3_ACCESS_KEY']}",
-             f"s3a.secretKey={ceph.env['S3_SECRET_KEY']}", *more]
+             f"s3a.accessKeyId={gateway.env['S3_ACCESS_KEY']}",
+             f"s3a.secretKey={gateway.env['S3_SECRET_KEY']}", *more]
     return [word for option in given for word in ("--option", option)]
 
 
 @pytest.fixture
-def node(make_node, ceph, proxy, bucket):
+def node(make_node, gateway, proxy, bucket):
     """A node with the bucket mounted on /s3. A failed persist is not retried during the test."""
     node = make_node({"alluxio.master.persistence.initial.interval": "1h"}).start()
-    node.alluxio("fs", "mount", *options(ceph, proxy), "/s3", f"s3://{bucket}/")
+    node.alluxio("fs", "mount", *options(gateway, proxy), "/s3", f"s3://{bucket}/")
     return node
 
 
@@ -53,13 +53,13 @@ def errno_of(call):
 
 @pytest.mark.parametrize("code, error, requests_max",
                          [("ObjectUnderRetention", errno.EPERM, 1), ("Conflict", errno.EIO, 6)])
-def test_a_conflict_ends_rm_mv_and_uploads(ceph, bucket, proxy, node, tmp_path, code, error,
+def test_a_conflict_ends_rm_mv_and_uploads(gateway, bucket, proxy, node, tmp_path, code, error,
                                            requests_max):
     def refuse(match):
         proxy.clear()
         return proxy.add(match, status=409, code=code, message="the reason", times=50)
 
-    ceph.s3("PUT", f"{bucket}/f", b"old")
+    gateway.s3("PUT", f"{bucket}/f", b"old")
     with mounted(node) as mount:
         path = mount.point / "s3/f"
         rule = refuse(f"^DELETE /{bucket}/f$")
@@ -78,27 +78,27 @@ def test_a_conflict_ends_rm_mv_and_uploads(ceph, bucket, proxy, node, tmp_path, 
     assert rule.matched <= requests_max and proxy.count(r"/new\?partNumber") == 1
 
 
-def test_a_damaged_part_is_sent_again(ceph, bucket, proxy, node):
+def test_a_damaged_part_is_sent_again(gateway, bucket, proxy, node):
     with mounted(node, properties=[THROUGH]) as mount:
         proxy.add("partNumber=2", status=400, code="BadDigest", times=1)
         (mount.point / "s3/checkpoint").write_bytes(CHECKPOINT)
-    assert ceph.s3("GET", f"{bucket}/checkpoint") == CHECKPOINT
+    assert gateway.s3("GET", f"{bucket}/checkpoint") == CHECKPOINT
     assert [proxy.count(rf"/checkpoint\?partNumber={number}") for number in (1, 2)] == [1, 2]
 
 
-def test_update_mount_retries_waiting_persists(ceph, bucket, proxy, node, tmp_path):
+def test_update_mount_retries_waiting_persists(gateway, bucket, proxy, node, tmp_path):
     (tmp_path / "f").write_bytes(b"data")
     proxy.add("^POST .*uploads", status=400, code="ExpiredToken")
     node.alluxio("fs", "copyFromLocal", str(tmp_path / "f"), "/s3/f")
     wait_until(lambda: "event=persist_failed" in node.master.text(), "the first attempt has failed")
     proxy.clear()
-    node.alluxio("fs", "updateMount", *options(ceph, proxy), "/s3")
-    wait_until(lambda: b"<Key>f<" in ceph.s3("GET", f"{bucket}?list-type=2"), "it is persisted")
+    node.alluxio("fs", "updateMount", *options(gateway, proxy), "/s3")
+    wait_until(lambda: b"<Key>f<" in gateway.s3("GET", f"{bucket}?list-type=2"), "it is persisted")
 
 
 @pytest.mark.parametrize("properties", [[], NO_WORKER], ids=["local worker", "no worker"])
-def test_an_archived_object_says_that_it_must_be_restored(ceph, bucket, proxy, node, properties):
-    ceph.s3("PUT", f"{bucket}/f", b"data")
+def test_an_archived_object_says_that_it_must_be_restored(gateway, bucket, proxy, node, properties):
+    gateway.s3("PUT", f"{bucket}/f", b"data")
     rule = proxy.add(f"^GET /{bucket}/f$", status=403, code="InvalidObjectState")
     with mounted(node, properties=properties) as mount:
         assert errno_of((mount.point / "s3/f").read_bytes) == errno.ENODATA
@@ -109,8 +109,8 @@ def test_an_archived_object_says_that_it_must_be_restored(ceph, bucket, proxy, n
         assert (mount.point / "s3/f").read_bytes() == b"data"
 
 
-def test_a_refused_read_does_not_wait_like_an_outage(ceph, bucket, proxy, node):
-    ceph.s3("PUT", f"{bucket}/f", b"data")
+def test_a_refused_read_does_not_wait_like_an_outage(gateway, bucket, proxy, node):
+    gateway.s3("PUT", f"{bucket}/f", b"data")
     proxy.add(f"^GET /{bucket}/f$", status=403, code="AccessDenied")
     with mounted(node, properties=["alluxd.user.ufs.retry.max.duration=0"]) as mount:
         assert errno_of((mount.point / "s3/f").read_bytes) == errno.EIO
@@ -131,10 +131,10 @@ print(mapped[-1])
                          [("rb", {}), ("r+b", {}), ("rb", {"properties": NO_WORKER}),
                           ("rb", {"options": ["ro"]})],
                          ids=["local worker", "read-write", "no worker", "read-only"])
-def test_a_mapping_survives_a_restart_of_the_gateway(ceph, bucket, proxy, node, mode, arguments):
-    ceph.s3("PUT", f"{bucket}/model", CHECKPOINT)
+def test_a_mapping_survives_a_restart_of_the_gateway(gateway, bucket, proxy, node, mode, arguments):
+    gateway.s3("PUT", f"{bucket}/model", CHECKPOINT)
     # The worker and the client library give up at once; only the mount's own retries remain.
-    node.alluxio("fs", "updateMount", *options(ceph, proxy, "alluxio.underfs.s3.max.error.retry=0"),
+    node.alluxio("fs", "updateMount", *options(gateway, proxy, "alluxio.underfs.s3.max.error.retry=0"),
                  "/s3")
     properties = [*arguments.get("properties", []), "alluxd.user.ufs.retry.max.duration=0"]
     proxy.add(f"^GET /{bucket}/model", drop=True)  # nothing is prefetched

@@ -149,6 +149,7 @@ def hosts(make_node, monkeypatch):
         node.run("alluxio-stop.sh", "local", check=False)
 
 
+@pytest.mark.slow
 def test_all_hosts(hosts):
     out = hosts[0].run("alluxio-start.sh", "-f", "all").stdout
     for i, node in enumerate(hosts):
@@ -162,6 +163,7 @@ def test_all_hosts(hosts):
     assert re.fullmatch(r"(\[h[12]\] Stopped worker .*\n){2}(\[h[12]\] Stopped master .*\n){2}", out)
 
 
+@pytest.mark.slow
 def test_hosts_that_fail_are_named(hosts):
     first, second = hosts
     (first.conf / "masters").write_text("h1\nh2\ngone\n")

@@ -158,6 +158,7 @@ def test_a_worker_stops_when_persisting_makes_no_progress(start):
         server.shutdown()
 
 
+@pytest.mark.slow(keep=1)
 @needs_fuse
 @pytest.mark.parametrize("master_restarts", [False, True])
 def test_files_of_a_tier_that_comes_back_empty_are_lost(start, tier, master_restarts):

@@ -10,9 +10,9 @@ import pytest
 from conftest import RETRY, wait_until
 from fault_proxy import FaultProxy
 from mounts import mounted, needs_fuse
-from real_ceph import needs_ceph
+from real_ceph import needs_gateway
 
-pytestmark = [*needs_ceph, needs_fuse]
+pytestmark = [*needs_gateway, needs_fuse]
 
 TIMEOUT_S = 8  # for RPCs and S3 requests; a liveness probe gets a quarter of it
 TYPE = "alluxio.user.file.writetype.default"
@@ -25,15 +25,15 @@ OLD, NEW = b"old" * 200, b"new" * 200  # same length, so cached blocks of NEW co
 class Bucket:
     """A node with a bucket on /s3, behind a fault proxy."""
 
-    def __init__(self, node, ceph, proxy, stack):
-        self.node, self.ceph, self.proxy, self.stack = node, ceph, proxy, stack
-        self.name = ceph.bucket()
+    def __init__(self, node, gateway, proxy, stack):
+        self.node, self.gateway, self.proxy, self.stack = node, gateway, proxy, stack
+        self.name = gateway.bucket()
         self.source = node.directory / "source"
         self.source.write_bytes(NEW)
         options = [f"alluxio.underfs.s3.endpoint={proxy.url}",
                    f"alluxio.underfs.s3.socket.timeout={TIMEOUT_S}s",
-                   f"s3a.accessKeyId={ceph.env['S3_ACCESS_KEY']}",
-                   f"s3a.secretKey={ceph.env['S3_SECRET_KEY']}"]
+                   f"s3a.accessKeyId={gateway.env['S3_ACCESS_KEY']}",
+                   f"s3a.secretKey={gateway.env['S3_SECRET_KEY']}"]
         node.alluxio("fs", "mount", *[word for option in options for word in ("--option", option)],
                      "/s3", f"s3://{self.name}/")
 
@@ -73,7 +73,7 @@ class Bucket:
                 continue  # copyFromLocal does not overwrite
             key = f"{name}-{'old' if old else 'new'}-{variant}"
             if old:
-                self.ceph.s3("PUT", f"{self.name}/{key}", old)
+                self.gateway.s3("PUT", f"{self.name}/{key}", old)
             cases.append((key, writers[name], old, variant))
         self.node.alluxio("fs", "ls", "-f", "/s3")
         return cases
@@ -82,8 +82,8 @@ class Bucket:
         return rf"^POST /{self.name}/{key}\?uploadId"
 
     def stored(self, key):
-        listing = self.ceph.s3("GET", f"{self.name}?list-type=2").decode()
-        return self.ceph.s3("GET", f"{self.name}/{key}") if f">{key}<" in listing else None
+        listing = self.gateway.s3("GET", f"{self.name}?list-type=2").decode()
+        return self.gateway.s3("GET", f"{self.name}/{key}") if f">{key}<" in listing else None
 
     def check(self, expected):
         """Check each key's content in the bucket and in a new mount. None means absent."""
@@ -95,11 +95,11 @@ class Bucket:
 
 
 @pytest.fixture
-def bucket(make_node, ceph):
+def bucket(make_node, gateway):
     node = make_node({RETRY: f"{TIMEOUT_S}s",
                       "alluxio.user.master.polling.timeout": f"{TIMEOUT_S}s"}).start()
-    with FaultProxy(ceph.env["S3_ENDPOINT"]) as proxy, contextlib.ExitStack() as stack:
-        yield Bucket(node, ceph, proxy, stack)
+    with FaultProxy(gateway.env["S3_ENDPOINT"]) as proxy, contextlib.ExitStack() as stack:
+        yield Bucket(node, gateway, proxy, stack)
 
 
 def write_all(cases):
@@ -109,6 +109,7 @@ def write_all(cases):
         return {key for key, result in running.items() if result.result()}
 
 
+@pytest.mark.slow(keep=1)
 def test_close_waits_for_a_slow_completion(bucket):
     cases = bucket.cases(bucket.writers(THROUGH), ["before", "after"])
     for key, _, _, variant in cases:
@@ -126,6 +127,7 @@ def test_the_close_timeout_grows_with_the_file(bucket):
                         str(bucket.source), "/s3/f")
 
 
+@pytest.mark.slow(keep=1)
 def test_open_waits_for_the_slow_persist_of_the_previous_version(bucket):
     folder = bucket.mount("async", f"{TYPE}=ASYNC_THROUGH")
     slow = bucket.proxy.add(bucket.completion("f"), delay_s=TIMEOUT_S + 2, times=1)
@@ -135,6 +137,7 @@ def test_open_waits_for_the_slow_persist_of_the_previous_version(bucket):
     wait_until(lambda: bucket.stored("f") == NEW, "the new version is persisted", pause_s=0.2)
 
 
+@pytest.mark.slow(keep=1)
 def test_a_failed_close_cleans_up_once_the_path_lock_is_free(bucket):
     """The writer times out first. Then the completion succeeds or fails."""
     writers = bucket.writers(THROUGH, f"{CLOSE_TIMEOUT}=3s")
@@ -155,6 +158,7 @@ def test_a_refused_overwrite_does_not_leave_its_data_in_the_cache(bucket):
     bucket.check({key: old for key, _, old, _ in cases})
 
 
+@pytest.mark.slow(keep=1)
 def test_a_failed_close_keeps_the_old_version_even_if_the_cleanup_fails(bucket):
     cases = bucket.cases(bucket.writers(THROUGH), ["down"])
     bucket.proxy.add(r"^(POST|HEAD|DELETE) /[^/]+/.", status=403, code="AccessDenied")

@@ -23,7 +23,7 @@ from mounts import mounted, needs_fuse
 from test_faults import index_is_written
 from wire import Channel
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.slow(keep=1)]
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="mounts file systems: needs root")
 
 PATIENCE_S = 30  # time limit for a call that should succeed
@@ -71,6 +71,7 @@ def cached_files(node):
 # --- Full storage ---
 
 
+@pytest.mark.slow
 def test_a_tier_full_of_pinned_and_unwritten_files_still_serves(start_node):
     node = start_node(**{"alluxio.worker.ramdisk.size": "32MB",
                          "alluxio.user.file.writetype.default": "ASYNC_THROUGH",
@@ -103,6 +104,7 @@ def small_disk(node, megabytes):
         subprocess.run(["umount", "-l", str(node.ram)], check=True)
 
 
+@pytest.mark.slow
 @needs_root
 def test_a_full_disk_under_a_tier_still_serves(make_node):
     # The index is on the same disk, so the disk fills up before the quota is reached.
@@ -133,6 +135,7 @@ def test_a_full_disk_under_a_tier_still_serves(make_node):
             check(mount.point, 10, 4 * MB)
 
 
+@pytest.mark.slow
 @needs_root
 def test_a_tier_that_turns_read_only_is_dropped(start_node):
     node = start_node(**{"alluxio.user.file.writetype.default": "CACHE_THROUGH"})
@@ -162,6 +165,7 @@ def test_a_tier_that_turns_read_only_is_dropped(start_node):
         check(mount.point, 2, MB, "written")
 
 
+@pytest.mark.slow
 def test_open_files_survive_descriptor_exhaustion(start_node):
     node = start_node(**limits(RETRY_S))
     fill(node.ufs, 1, MB)
@@ -266,6 +270,7 @@ def scribble_index(index):
             path.write_bytes(random_bytes(rng, path.stat().st_size))
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("damage", [drop_index, cut_index, scribble_index])
 def test_a_damaged_index_loses_only_the_cache(start_node, damage):
     node = start_node()
@@ -340,6 +345,7 @@ def test_a_ufs_file_that_changes_is_never_mixed(start_node, change, cached, inte
         wait_until(is_new, "the new content is read")
 
 
+@pytest.mark.slow
 def test_a_ufs_file_that_cannot_be_read_gives_an_error(start_node):
     node = start_node(**limits(RETRY_S / 2))
     fill(node.ufs, 3, MB)
@@ -425,6 +431,7 @@ OUTAGES = [("master", "killed"), ("master", "stopped"), ("worker", "killed"), ("
         ("ufs", "stopped")]
 
 
+@pytest.mark.slow
 @pytest.mark.sanitized
 @pytest.mark.parametrize("server,how", OUTAGES)
 def test_calls_return_while_a_server_is_unavailable(make_node, server, how):
@@ -455,6 +462,7 @@ def test_calls_return_while_a_server_is_unavailable(make_node, server, how):
             assert (folder / "after").read_bytes() == b"after"
 
 
+@pytest.mark.slow(keep=1)
 def test_a_hung_ufs_fails_only_its_own_paths(make_node):
     """The UFS calls cannot be cancelled: their threads stay blocked in the kernel."""
     quick = {"alluxd.underfs.local.timeout": f"{2 * SLOW}s", "alluxd.user.ufs.retry.max.duration": "100ms"}
@@ -545,6 +553,7 @@ def test_mount_exits_while_an_invalidation_is_deadlocked(start_node, end):
         calls[1].result(PATIENCE_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", ["master", "worker"])
 def test_unmount_does_not_wait_for_a_hung_server(start_node, server):
     """In particular, it does not wait once for each of the many connections to the worker."""
@@ -568,6 +577,7 @@ def succeeds(call):
     return True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server,how", OUTAGES)
 def test_a_signal_interrupts_the_wait_for_a_server(make_node, server, how):
     with outage(make_node, 100 * SLOW) as it:
@@ -599,6 +609,7 @@ def test_a_signal_interrupts_the_wait_for_a_server(make_node, server, how):
         wait_until(lambda: succeeds(lambda: check(it.folder(server), 4, MB)), "files are read again")
 
 
+@pytest.mark.slow
 def test_reading_lost_unpersisted_data_fails_fast(make_node, tmp_path):
     """FreeWorker keeps unpersisted data. A read fails fast once the worker has reported the data
     lost. A file persisted after it was opened is read from the UFS. A read waits for an unavailable

@@ -69,6 +69,7 @@ def test_quota_changes_at_runtime_and_a_bad_one_does_not_block_startup(node):
     wait_until(lambda: has_capacity(68), "the capacity of the site file")
 
 
+@pytest.mark.slow
 def test_the_policy_of_a_path_changes_while_the_cache_is_full(make_node):
     node = make_node({f"{TIERS}.level0.dirs.quota": "1MB",
                       "alluxio.worker.block.heartbeat.interval": "100ms"}).start()

@@ -221,6 +221,7 @@ def test_unavailable_local_ufs_loses_no_metadata(node, fs, tmp_path):
     fs("unmount", "/away")
 
 
+@pytest.mark.slow
 def test_active_sync_continues_after_failover(make_node):
     masters = Masters(make_node)
     masters.start(worker=False)

@@ -43,6 +43,7 @@ def test_a_directory_removed_in_the_ufs_keeps_only_unpersisted_files(node, root,
     assert paths(root, recursive=True)[-3:] == ["/d", "/d/deep", "/d/deep/theirs"]
 
 
+@pytest.mark.slow
 def test_a_large_directory_removed_in_the_ufs_disappears(node, root):  # noqa: F811
     (node.ufs / "large").mkdir()
     for number in range(iterations(12000)):

@@ -13,6 +13,8 @@ from conftest import DEADLINE_S, RETRY, wait_until
 from mounts import mounted, needs_fuse
 from test_storage_faults import needs_root
 
+pytestmark = pytest.mark.slow(keep=1)
+
 SHORT = {"alluxio.user.rpc.retry.max.duration": "500ms", "alluxio.user.block.read.retry.max.duration": "500ms"}
 
 

@@ -29,12 +29,14 @@ def serving(directory):
             server.kill()
 
 
+@pytest.mark.slow
 def test_web_directory_passes_the_ufs_suite(tmp_path):
     with serving(tmp_path) as (url, _):
         subprocess.run([binaries().parent / "tests/ufs_test_ufs_suite", "--made-by", str(tmp_path), url],
                        check=True)
 
 
+@pytest.mark.slow
 @needs_fuse
 def test_concurrent_reads_are_not_limited_by_the_thread_count(make_node):
     node = make_node().start()
@@ -93,6 +95,7 @@ def test_a_mounted_web_directory_is_read_cached_and_never_changed(make_node):
         assert failure.value.errno == errno.EIO
 
 
+@pytest.mark.slow
 def test_hung_ufs_does_not_block_requests_for_other_paths(make_node):
     node = make_node().start()
     site = node.directory / "site"

@@ -19,7 +19,7 @@ from mounts import mounted, needs_fuse
 from test_storage_faults import needs_root
 from wire import Channel, block_worker_pb2
 
-pytestmark = needs_fuse
+pytestmark = [needs_fuse, pytest.mark.xdist_group("through")]  # starts the shared mounts once
 
 REMOTE = "alluxio.user.short.circuit.enabled=false"  # as on a host without a worker
 THROUGH = ["CACHE_THROUGH", "THROUGH"]

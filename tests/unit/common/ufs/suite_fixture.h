@@ -30,7 +30,7 @@ static struct suite {
     char base[64];
     unsigned listed;
     struct alx_error err;
-} suite = {.listed = ITERATIONS(LISTED)};
+} suite;
 
 #define ASSERT_OK(call) assert_ok(call, &suite.err)
 

@@ -737,6 +737,7 @@ static void parse_arguments(char **arguments)
 {
     const char *made_by = NULL;
 
+    suite.listed = ITERATIONS(LISTED);
     if (arguments[0] != NULL && strcmp(arguments[0], "--few") == 0) {
         suite.listed = FEW;
         arguments++;

@@ -5,7 +5,8 @@
 #include "iterations.h"
 #include "namespace_fixture.h"
 
-#define STEPS ITERATIONS(20000u)
+#define STEPS_MAX 20000u
+#define STEPS ITERATIONS(STEPS_MAX)
 #define NAMES 30u
 
 struct log_entry {
@@ -13,7 +14,7 @@ struct log_entry {
     size_t bytes;
 };
 
-static struct log_entry entries[STEPS];
+static struct log_entry entries[STEPS_MAX];
 static size_t entry_count;
 static uint64_t seed;
 static uint64_t applied_ok;
