@@ -22,6 +22,12 @@ static inline void *message_new(struct arena *arena, const ProtobufCMessageDescr
     return message;
 }
 
+/* Append a new message of @type to the repeated field @list, which has @count entries and was built
+ * only by this macro. Returns the message, or NULL with the list unchanged if the arena is full. */
+#define MESSAGE_APPEND(arena, list, count, type) message_append(arena, &(list), &(count), type)
+void *message_append(struct arena *arena, void *list_address, size_t *count,
+                     const ProtobufCMessageDescriptor *type);
+
 /* Return an optional string field, or "" if it is absent. */
 static inline const char *text_or_empty(const char *value)
 {

@@ -59,6 +59,7 @@ struct rpc_method {
      * the last callback. The handler must still finish the call, here or later. Quick unary
      * handlers leave it NULL. */
     void (*on_cancel)(void *service, struct rpc_call *call);
+    const void *data; /* for callbacks that serve several methods: rpc_call_method_data() */
 };
 
 struct rpc_server_options {
@@ -141,6 +142,8 @@ void rpc_call_keep_waits(struct rpc_call *call);
 /* trace_request() of the caller. */
 uint64_t rpc_call_trace(const struct rpc_call *call);
 
+/* Return the rpc_method.data of the called method. */
+const void *rpc_call_method_data(const struct rpc_call *call);
 /* The handler's own state of a stream. */
 void rpc_call_set_state(struct rpc_call *call, void *state);
 void *rpc_call_state(const struct rpc_call *call);
@@ -148,6 +151,7 @@ void *rpc_call_state(const struct rpc_call *call);
 /* Finish a unary call. If the reply cannot be allocated, the call fails with RESOURCE_EXHAUSTED. */
 void rpc_call_reply(struct rpc_call *call, const ProtobufCMessage *reply);
 void rpc_call_reply_bytes(struct rpc_call *call, struct rpc_bytes packed);
+void rpc_call_reply_empty(struct rpc_call *call); /* a message of any type without fields */
 /* Finish any call with an error. */
 void rpc_call_fail(struct rpc_call *call, const struct alx_error *error);
 void rpc_call_fail_with(struct rpc_call *call, enum alx_code code, const char *format, ...)

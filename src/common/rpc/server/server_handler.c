@@ -153,6 +153,11 @@ void rpc_call_reply_bytes(struct rpc_call *call, struct rpc_bytes packed)
     finish_reply(call, send_bytes(call, packed));
 }
 
+void rpc_call_reply_empty(struct rpc_call *call)
+{
+    rpc_call_reply_bytes(call, (struct rpc_bytes){.data = (const uint8_t *)""});
+}
+
 /* --- Streams --- */
 
 void rpc_call_abort(struct rpc_call *call, const struct alx_error *error)
@@ -332,6 +337,11 @@ void rpc_call_keep_waits(struct rpc_call *call)
 uint64_t rpc_call_trace(const struct rpc_call *call)
 {
     return call->trace;
+}
+
+const void *rpc_call_method_data(const struct rpc_call *call)
+{
+    return call->method->method->data;
 }
 
 void rpc_call_set_state(struct rpc_call *call, void *state)
