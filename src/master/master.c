@@ -442,6 +442,8 @@ static enum alx_code make_server(struct master *master, struct alx_error *err)
     rpc_server_add(master->rpc, metrics_methods, master);
     rpc_server_add(master->rpc, journal_methods, master);
     rpc_server_add(master->rpc, control_methods, master);
+    rpc_server_add(master->rpc, job_methods, master);
+    rpc_server_add(master->rpc, job_master_methods, master);
     rpc_server_set_unavailable(master->rpc, "the master is starting", NULL);
     code = rpc_server_listen(master->rpc, &address, &master->rpc_port, err);
     if (code == ALX_OK) {

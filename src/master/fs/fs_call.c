@@ -277,6 +277,11 @@ void fs_run_in(struct fs_call *call, struct pool *pool, fs_step_fn next)
     }
 }
 
+void fs_run_blocking(struct fs_call *call)
+{
+    fs_run_in(call, call->master->names, call->method->blocking);
+}
+
 static void handle_for_user(struct fs_call *call)
 {
     enum alx_code code =
@@ -324,9 +329,10 @@ enum alx_code fs_act_for(struct fs_call *call, const char *user)
     return ALX_OK;
 }
 
-void fs_call_start(struct master *master, struct rpc_call *rpc, const struct fs_method *method,
-                   struct rpc_bytes request)
+void fs_call_start(void *service, struct rpc_call *rpc, struct rpc_bytes request)
 {
+    const struct fs_method *method = rpc_call_method_data(rpc);
+    struct master *master = service;
     struct arena *arena = rpc_call_arena(rpc);
     struct fs_call *call = arena_alloc(arena, sizeof(*call));
 

@@ -28,8 +28,17 @@ struct fs_method {
     const ProtobufCMessageDescriptor *request;
     fs_step_fn handle;
     enum fs_metric operations; /* counts its calls */
-    const char *audited;       /* name in the audit log; NULL: not audited */
+    const char *audited; /* name in the audit log; NULL: it reads and changes nothing for users */
+    fs_step_fn blocking; /* for the handler fs_run_blocking() */
 };
+
+/* The rpc_method.data for requests of the type @message. The other fields follow in order. */
+#define FS_METHOD(message, ...) (&(const struct fs_method){&message##__descriptor, __VA_ARGS__})
+/* The callbacks and the data in the rpc_method of a unary call. */
+#define FS_UNARY(message, ...)                                                                     \
+    .on_unary = fs_call_start, .on_cancel = fs_call_on_cancel,                                     \
+    .data = FS_METHOD(message, __VA_ARGS__)
+#define FS_CLIENT_PATH(name) "/alluxio.grpc.file.FileSystemMasterClientService/" name
 
 /* A path of the request, and what it resolves to through symbolic links. */
 struct fs_route {
@@ -96,9 +105,8 @@ struct fs_call {
     struct proposal proposal;
 };
 
-/* Begin a call (an on_unary or on_start of the RPC server). */
-void fs_call_start(struct master *master, struct rpc_call *rpc, const struct fs_method *method,
-                   struct rpc_bytes request);
+/* Begin a call of a method whose data is a struct fs_method. @service is the struct master. */
+void fs_call_start(void *service, struct rpc_call *rpc, struct rpc_bytes request);
 /* The on_cancel of methods that use fs_lock_paths(). A call that waits for a path lock fails at
  * once. */
 void fs_call_on_cancel(void *service, struct rpc_call *rpc);
@@ -162,6 +170,8 @@ fs_freshness_of(const struct fs_call *call, enum sync_depth depth,
 void fs_run_on_mount(struct fs_call *call, const char *path, bool write, fs_step_fn next);
 /* Continue with @next in @pool. */
 void fs_run_in(struct fs_call *call, struct pool *pool, fs_step_fn next);
+/* A handler that continues with fs_method.blocking in a pool. */
+void fs_run_blocking(struct fs_call *call);
 
 /* Declare that the UFS and the namespace may disagree about @path until the call ends. */
 void fs_change_begin(struct fs_call *call, const char *path);

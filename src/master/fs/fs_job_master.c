@@ -12,6 +12,7 @@
 #include "master/fs/fs_service.h"
 #include "master/jobs/load_walk.h"
 #include "master/namespace/memory_read.h"
+#include "master/services/services.h"
 
 #define LISTED_MAX 10u   /* jobs per category in a summary, as clients expect */
 #define PAGE_FILES 1000u /* files read per lock hold */
@@ -148,7 +149,7 @@ static void reply_submit(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-void fs_job_submit(struct fs_call *call)
+static void job_submit(struct fs_call *call)
 {
     const Alluxio__Grpc__Job__SubmitRequest *request = call->request;
 
@@ -165,7 +166,7 @@ static void reply_run(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-void fs_job_run(struct fs_call *call)
+static void job_run(struct fs_call *call)
 {
     const Alluxio__Grpc__Job__RunPRequest *request = call->request;
 
@@ -184,7 +185,7 @@ static void reply_submit_java(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-void fs_submit_java_job(struct fs_call *call)
+static void submit_java_job(struct fs_call *call)
 {
     const Alluxio__Grpc__File__SubmitJobPRequest *request = call->request;
 
@@ -204,6 +205,7 @@ static Alluxd__Jobs__Job *find_job(struct fs_call *call, int64_t id)
     return fs_find_job(call, &(struct jobs_filter){.id = id});
 }
 
+/* Also serves GetJobStatusDetailed, since there are no tasks to report. */
 static void get_status_now(struct fs_call *call)
 {
     const Alluxio__Grpc__Job__GetJobStatusPRequest *request = call->request;
@@ -222,12 +224,6 @@ static void get_status_now(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-/* Also serves GetJobStatusDetailed, since there are no tasks to report. */
-void fs_job_get_status(struct fs_call *call)
-{
-    fs_run_in(call, call->master->names, get_status_now);
-}
-
 static void get_command_status_now(struct fs_call *call)
 {
     const Alluxio__Grpc__Job__GetCmdStatusRequest *request = call->request;
@@ -242,11 +238,6 @@ static void get_command_status_now(struct fs_call *call)
     }
 }
 
-void fs_job_get_command_status(struct fs_call *call)
-{
-    fs_run_in(call, call->master->names, get_command_status_now);
-}
-
 static void cancel_now(struct fs_call *call)
 {
     const Alluxio__Grpc__Job__CancelPRequest *request = call->request;
@@ -256,11 +247,6 @@ static void cancel_now(struct fs_call *call)
     if (job != NULL && fs_stop_found_job(call, job, &stopped)) {
         fs_reply_empty(call);
     }
-}
-
-void fs_job_cancel(struct fs_call *call)
-{
-    fs_run_in(call, call->master->names, cancel_now);
 }
 
 /* --- GetCmdStatusDetailed: the files of a command, one by one --- */
@@ -398,11 +384,6 @@ static void get_command_now(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-void fs_job_get_command(struct fs_call *call)
-{
-    fs_run_in(call, call->master->names, get_command_now);
-}
-
 /* --- Listing --- */
 
 /* False: the call has failed. */
@@ -461,11 +442,6 @@ static void list_now(struct fs_call *call)
     }
     reply.n_jobinfos = ids_only ? 0 : reply.n_jobinfos;
     fs_reply(call, &reply.base);
-}
-
-void fs_job_list(struct fs_call *call)
-{
-    fs_run_in(call, call->master->names, list_now);
 }
 
 static int newest_first(const void *a, const void *b)
@@ -545,14 +521,9 @@ static void summarise_now(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-void fs_job_summarise(struct fs_call *call)
-{
-    fs_run_in(call, call->master->names, summarise_now);
-}
-
 /* --- Workers --- */
 
-void fs_job_get_workers(struct fs_call *call)
+static void job_get_workers(struct fs_call *call)
 {
     const struct block_worker_filter live = {.live = true};
     Alluxio__Grpc__Job__GetAllWorkerHealthPResponse reply =
@@ -588,3 +559,28 @@ void fs_job_get_workers(struct fs_call *call)
     }
     fs_reply(call, &reply.base);
 }
+
+#define JOB_MASTER(name, message, ...)                                                             \
+    "/alluxio.grpc.job.JobMasterClientService/" name, RPC_CALLER_USER,                             \
+        FS_UNARY(alluxio__grpc__job__##message, __VA_ARGS__)
+
+const struct rpc_method job_master_methods[] = {
+    {FS_CLIENT_PATH("submitJob"), RPC_CALLER_USER,
+     FS_UNARY(alluxio__grpc__file__submit_job_prequest, submit_java_job, .audited = "submitJob")},
+    {JOB_MASTER("Cancel", cancel_prequest, fs_run_blocking, .blocking = cancel_now)},
+    {JOB_MASTER("GetJobStatus", get_job_status_prequest, fs_run_blocking,
+                .blocking = get_status_now)},
+    {JOB_MASTER("GetJobStatusDetailed", get_job_status_prequest, fs_run_blocking,
+                .blocking = get_status_now)},
+    {JOB_MASTER("GetJobServiceSummary", get_job_service_summary_prequest, fs_run_blocking,
+                .blocking = summarise_now)},
+    {JOB_MASTER("ListAll", list_all_prequest, fs_run_blocking, .blocking = list_now)},
+    {JOB_MASTER("Run", run_prequest, job_run, .audited = "submitJob")},
+    {JOB_MASTER("GetAllWorkerHealth", get_all_worker_health_prequest, job_get_workers)},
+    {JOB_MASTER("Submit", submit_request, job_submit, .audited = "submitJob")},
+    {JOB_MASTER("GetCmdStatus", get_cmd_status_request, fs_run_blocking,
+                .blocking = get_command_status_now)},
+    {JOB_MASTER("GetCmdStatusDetailed", get_cmd_status_detailed_request, fs_run_blocking,
+                .blocking = get_command_now)},
+    {.path = NULL},
+};

@@ -8,6 +8,7 @@
 #include "master/fs/fs_service.h"
 #include "master/jobs/load_report.h"
 #include "master/namespace/memory_read.h"
+#include "master/services/services.h"
 
 /* --- Submit --- */
 
@@ -84,7 +85,7 @@ static void reply_submit(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-void fs_submit_job(struct fs_call *call)
+static void submit_job(struct fs_call *call)
 {
     const Alluxd__Jobs__SubmitRequest *request = call->request;
 
@@ -92,11 +93,6 @@ void fs_submit_job(struct fs_call *call)
 }
 
 /* --- GetJobs --- */
-
-bool fs_is_own_job(const struct fs_call *call, const Alluxd__Jobs__Job *job)
-{
-    return call->caller.superuser || strcmp(job->plan->user, rpc_call_user(call->rpc)) == 0;
-}
 
 /* Return true if the caller could find @path by listing directories. Blocks. */
 static bool is_visible(const struct fs_call *call, const char *path)
@@ -186,7 +182,7 @@ static void get_jobs_now(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-void fs_get_jobs(struct fs_call *call)
+static void get_jobs(struct fs_call *call)
 {
     const Alluxd__Jobs__GetJobsRequest *request = call->request;
 
@@ -241,11 +237,6 @@ static void cancel_now(struct fs_call *call)
     }
 }
 
-void fs_cancel_job(struct fs_call *call)
-{
-    fs_run_in(call, call->master->names, cancel_now);
-}
-
 /* --- Alluxio's StopJob, GetJobProgress --- */
 
 /* False: the call has failed. */
@@ -285,7 +276,7 @@ static void stop_now(struct fs_call *call)
     }
 }
 
-void fs_stop_job(struct fs_call *call)
+static void stop_job(struct fs_call *call)
 {
     const Alluxio__Grpc__File__StopJobPRequest *request = call->request;
 
@@ -324,7 +315,7 @@ static void get_progress_now(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-void fs_get_job_progress(struct fs_call *call)
+static void get_job_progress(struct fs_call *call)
 {
     const Alluxio__Grpc__File__GetJobProgressPRequest *request = call->request;
 
@@ -332,3 +323,17 @@ void fs_get_job_progress(struct fs_call *call)
         fs_run_in(call, call->master->names, get_progress_now);
     }
 }
+
+#define JOBS(name, message, ...)                                                                   \
+    "/alluxd.jobs.JobService/" name, RPC_CALLER_USER, FS_UNARY(alluxd__jobs__##message, __VA_ARGS__)
+
+const struct rpc_method job_methods[] = {
+    {FS_CLIENT_PATH("StopJob"), RPC_CALLER_USER, RPC_METHOD_LOWER_CASE,
+     FS_UNARY(alluxio__grpc__file__stop_job_prequest, stop_job)},
+    {FS_CLIENT_PATH("GetJobProgress"), RPC_CALLER_USER, RPC_METHOD_LOWER_CASE,
+     FS_UNARY(alluxio__grpc__file__get_job_progress_prequest, get_job_progress)},
+    {JOBS("Submit", submit_request, submit_job, .audited = "submitJob")},
+    {JOBS("GetJobs", get_jobs_request, get_jobs)},
+    {JOBS("Cancel", cancel_request, fs_run_blocking, .blocking = cancel_now)},
+    {.path = NULL},
+};

@@ -20,8 +20,6 @@ Alluxd__Jobs__Job *fs_find_job(struct fs_call *call, const struct jobs_filter *f
 /* Stop @job. Returns false if the call has failed, e.g. for another user's job. Blocks. */
 ALX_MUST_USE bool fs_stop_found_job(struct fs_call *call, const Alluxd__Jobs__Job *job,
                                     bool *out_stopped);
-/* Return true if the caller owns @job or is a superuser. Others must not see its failures. */
-bool fs_is_own_job(const struct fs_call *call, const Alluxd__Jobs__Job *job);
 /* Remove all paths from another user's @job. Those of its plan become FS_JOB_HIDDEN. */
 #define FS_JOB_HIDDEN "(hidden)"
 void fs_hide_job_paths(const struct fs_call *call, Alluxd__Jobs__Job *job);

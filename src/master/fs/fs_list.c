@@ -30,8 +30,7 @@ struct list_stream {
     _Atomic int phase;
 };
 
-void fs_list_on_message(struct master *master, struct rpc_call *rpc, struct rpc_bytes message,
-                        const struct fs_method *method)
+void fs_list_on_message(void *service, struct rpc_call *rpc, struct rpc_bytes message)
 {
     struct list_stream *stream;
 
@@ -44,7 +43,7 @@ void fs_list_on_message(struct master *master, struct rpc_call *rpc, struct rpc_
         return;
     }
     rpc_call_set_state(rpc, stream);
-    fs_call_start(master, rpc, method, message);
+    fs_call_start(service, rpc, message);
 }
 
 void fs_list_on_half_close(void *service, struct rpc_call *rpc)

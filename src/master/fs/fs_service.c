@@ -1,6 +1,8 @@
 /* The method tables, and a few small handlers. */
 #include "master/fs/fs_service.h"
 
+#include <string.h>
+
 #include "alluxd/jobs.pb-c.h"
 #include "alluxd/posix.pb-c.h"
 #include "alluxio/job_master.pb-c.h"
@@ -174,11 +176,6 @@ static void get_storage_problems_now(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-static void get_storage_problems(struct fs_call *call)
-{
-    fs_run_in(call, call->master->names, get_storage_problems_now);
-}
-
 /* --- Trivial handlers --- */
 
 static void file_system_heartbeat(struct fs_call *call)
@@ -193,261 +190,115 @@ static void file_system_heartbeat(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-/* --- Tables --- */
-
-#define FILE_PATH(service, name) "/alluxio.grpc.file." #service "/" #name
-#define POSIX_PATH(name) "/alluxd.posix.PosixService/" #name
-#define JOB_MASTER_PATH(name) "/alluxio.grpc.job.JobMasterClientService/" #name
-#define JOBS_PATH(name) "/alluxd.jobs.JobService/" #name
-
-/* Define a unary method and its RPC callback. @audited is NULL if the method neither reads nor
- * changes anything for a user. */
-#define METHOD(name, message, handler, metric, audited)                                            \
-    static const struct fs_method method_##name = {&message##__descriptor, handler, metric,        \
-                                                   audited};                                       \
-    static void on_##name(void *service, struct rpc_call *rpc, struct rpc_bytes request)           \
-    {                                                                                              \
-        fs_call_start(service, rpc, &method_##name, request);                                      \
-    }
-#define FILE_METHOD(name, message, handler, metric, audited)                                       \
-    METHOD(name, alluxio__grpc__file__##message, handler, metric, audited)
-
-FILE_METHOD(CheckAccess, check_access_prequest, fs_check_access, FS_NO_METRIC, "checkAccess")
-FILE_METHOD(CheckConsistency, check_consistency_prequest, fs_check_consistency, FS_NO_METRIC,
-            "checkConsistency")
-FILE_METHOD(Exists, exists_prequest, fs_exists, FS_NO_METRIC, "exists")
-FILE_METHOD(CompleteFile, complete_file_prequest, fs_complete_file, FS_COMPLETE_FILE_OPS,
-            "completeFile")
-FILE_METHOD(CreateDirectory, create_directory_prequest, fs_create_directory,
-            FS_CREATE_DIRECTORY_OPS, "mkdir")
-FILE_METHOD(CreateFile, create_file_prequest, fs_create_file, FS_CREATE_FILE_OPS, "createFile")
-FILE_METHOD(Free, free_prequest, fs_free, FS_FREE_FILE_OPS, "free")
-FILE_METHOD(GetFilePath, get_file_path_prequest, fs_get_file_path, FS_NO_METRIC, NULL)
-FILE_METHOD(GetMountTable, get_mount_table_prequest, fs_get_mount_table, FS_NO_METRIC,
-            "getMountPointInfo(checkUfs)")
-FILE_METHOD(GetSyncPathList, get_sync_path_list_prequest, fs_get_sync_path_list, FS_NO_METRIC, NULL)
-FILE_METHOD(GetNewBlockIdForFile, get_new_block_id_for_file_prequest, fs_get_new_block_id,
-            FS_NEW_BLOCK_OPS, "getNewBlockIdForFile")
-FILE_METHOD(GetStatus, get_status_prequest, fs_get_status, FS_FILE_INFO_OPS, "getFileInfo")
-FILE_METHOD(ListStatusPartial, list_status_partial_prequest, fs_list_status_partial, FS_NO_METRIC,
-            "listStatus")
-FILE_METHOD(Mount, mount_prequest, fs_mount, FS_MOUNT_OPS, "mount")
-FILE_METHOD(Remove, delete_prequest, fs_remove, FS_DELETE_OPS, "delete")
-FILE_METHOD(Rename, rename_prequest, fs_rename, FS_RENAME_OPS, "rename")
-FILE_METHOD(ReverseResolve, reverse_resolve_prequest, fs_reverse_resolve, FS_NO_METRIC, NULL)
-FILE_METHOD(ScheduleAsyncPersistence, schedule_async_persistence_prequest,
-            fs_schedule_async_persistence, FS_NO_METRIC, "scheduleAsyncPersistence")
-FILE_METHOD(SetAcl, set_acl_prequest, fs_set_acl, FS_SET_ACL_OPS, "setAcl")
-FILE_METHOD(SetAttribute, set_attribute_prequest, fs_set_attribute, FS_SET_ATTRIBUTE_OPS,
-            "setAttribute")
-FILE_METHOD(StartSync, start_sync_prequest, fs_start_sync, FS_NO_METRIC, "startSync")
-FILE_METHOD(StopSync, stop_sync_prequest, fs_stop_sync, FS_NO_METRIC, "stopSync")
-FILE_METHOD(Unmount, unmount_prequest, fs_unmount, FS_UNMOUNT_OPS, "unmount")
-FILE_METHOD(UpdateMount, update_mount_prequest, fs_update_mount, FS_NO_METRIC, "updateMount")
-FILE_METHOD(UpdateUfsMode, update_ufs_mode_prequest, fs_update_ufs_mode, FS_NO_METRIC,
-            "updateUfsMode")
-FILE_METHOD(GetStateLockHolders, get_state_lock_holders_prequest, fs_reply_empty, FS_NO_METRIC,
-            NULL)
-FILE_METHOD(NeedsSync, needs_sync_request, fs_needs_sync, FS_NO_METRIC, "needsSync")
-FILE_METHOD(submitJob, submit_job_prequest, fs_submit_java_job, FS_NO_METRIC, "submitJob")
-FILE_METHOD(StopJob, stop_job_prequest, fs_stop_job, FS_NO_METRIC, NULL)
-FILE_METHOD(GetJobProgress, get_job_progress_prequest, fs_get_job_progress, FS_NO_METRIC, NULL)
-METHOD(Submit, alluxd__jobs__submit_request, fs_submit_job, FS_NO_METRIC, "submitJob")
-METHOD(GetJobs, alluxd__jobs__get_jobs_request, fs_get_jobs, FS_NO_METRIC, NULL)
-METHOD(Cancel, alluxd__jobs__cancel_request, fs_cancel_job, FS_NO_METRIC, NULL)
-METHOD(JobMasterCancel, alluxio__grpc__job__cancel_prequest, fs_job_cancel, FS_NO_METRIC, NULL)
-METHOD(JobMasterGetJobStatus, alluxio__grpc__job__get_job_status_prequest, fs_job_get_status,
-       FS_NO_METRIC, NULL)
-METHOD(JobMasterGetJobStatusDetailed, alluxio__grpc__job__get_job_status_prequest,
-       fs_job_get_status, FS_NO_METRIC, NULL)
-METHOD(JobMasterGetJobServiceSummary, alluxio__grpc__job__get_job_service_summary_prequest,
-       fs_job_summarise, FS_NO_METRIC, NULL)
-METHOD(JobMasterListAll, alluxio__grpc__job__list_all_prequest, fs_job_list, FS_NO_METRIC, NULL)
-METHOD(JobMasterRun, alluxio__grpc__job__run_prequest, fs_job_run, FS_NO_METRIC, "submitJob")
-METHOD(JobMasterGetAllWorkerHealth, alluxio__grpc__job__get_all_worker_health_prequest,
-       fs_job_get_workers, FS_NO_METRIC, NULL)
-METHOD(JobMasterSubmit, alluxio__grpc__job__submit_request, fs_job_submit, FS_NO_METRIC,
-       "submitJob")
-METHOD(JobMasterGetCmdStatus, alluxio__grpc__job__get_cmd_status_request, fs_job_get_command_status,
-       FS_NO_METRIC, NULL)
-METHOD(JobMasterGetCmdStatusDetailed, alluxio__grpc__job__get_cmd_status_detailed_request,
-       fs_job_get_command, FS_NO_METRIC, NULL)
-FILE_METHOD(FileSystemHeartbeat, file_system_heartbeat_prequest, file_system_heartbeat,
-            FS_NO_METRIC, NULL)
-FILE_METHOD(GetFileInfo, get_file_info_prequest, fs_get_file_info, FS_NO_METRIC, NULL)
-FILE_METHOD(GetPinnedFileIds, get_pinned_file_ids_prequest, get_pinned_file_ids, FS_NO_METRIC, NULL)
-FILE_METHOD(GetUfsInfo, get_ufs_info_prequest, fs_get_ufs_info, FS_NO_METRIC, NULL)
-METHOD(SetTimes, alluxd__posix__set_times_prequest, fs_set_times, FS_SET_ATTRIBUTE_OPS,
-       "setAttribute")
-METHOD(RenameReplace, alluxd__posix__rename_replace_prequest, fs_rename_replace, FS_RENAME_OPS,
-       "rename")
-METHOD(CommitInPlace, alluxd__posix__commit_in_place_prequest, fs_commit_in_place, FS_RENAME_OPS,
-       "rename")
-METHOD(GrowFile, alluxd__posix__grow_file_prequest, fs_grow_file, FS_RENAME_OPS, "rename")
-METHOD(TakeTurn, alluxd__posix__take_turn_prequest, fs_take_turn, FS_NO_METRIC, NULL)
-METHOD(ClaimFile, alluxd__posix__claim_file_prequest, fs_claim_file, FS_NO_METRIC, NULL)
-METHOD(RewriteFile, alluxd__posix__rewrite_file_prequest, fs_rewrite_file, FS_CREATE_FILE_OPS,
-       "createFile")
-METHOD(RestoreFile, alluxd__posix__restore_file_prequest, fs_restore_file, FS_COMPLETE_FILE_OPS,
-       "completeFile")
-METHOD(CommitFile, alluxd__posix__commit_file_prequest, fs_commit_file, FS_COMPLETE_FILE_OPS,
-       "completeFile")
-METHOD(MakeFile, alluxd__posix__make_file_prequest, fs_make_file, FS_CREATE_FILE_OPS, "createFile")
-METHOD(MakeDirectory, alluxd__posix__make_directory_prequest, fs_make_directory,
-       FS_CREATE_DIRECTORY_OPS, "mkdir")
-METHOD(MakeLink, alluxd__posix__make_link_prequest, fs_make_link, FS_CREATE_FILE_OPS,
-       "createSymlink")
-METHOD(GetFileInfoFor, alluxd__posix__get_file_info_for_prequest, fs_get_file_info_for,
-       FS_NO_METRIC, NULL)
-METHOD(FindPersisted, alluxd__posix__find_persisted_prequest, find_persisted, FS_NO_METRIC, NULL)
-METHOD(GetStorageProblems, alluxd__posix__get_storage_problems_prequest, get_storage_problems,
-       FS_NO_METRIC, NULL)
-METHOD(GetWriter, alluxd__posix__get_writer_prequest, fs_get_writer, FS_NO_METRIC, NULL)
-METHOD(ListDirectory, alluxd__posix__list_directory_prequest, fs_list_directory, FS_NO_METRIC,
-       "listStatus")
-METHOD(AddBlock, alluxd__posix__add_block_prequest, fs_add_block, FS_NEW_BLOCK_OPS,
-       "getNewBlockIdForFile")
-METHOD(PlaceFile, alluxd__posix__place_file_prequest, fs_place_file, FS_NO_METRIC, NULL)
-METHOD(WatchChanges, alluxd__posix__watch_changes_prequest, fs_watch_changes, FS_NO_METRIC, NULL)
-METHOD(FindClient, alluxd__posix__find_client_prequest, fs_find_client, FS_NO_METRIC, NULL)
-
-static const struct fs_method method_ListStatus = {
-    &alluxio__grpc__file__list_status_prequest__descriptor, fs_list_status, FS_NO_METRIC,
-    "listStatus"};
-
-static void on_ListStatus(void *service, struct rpc_call *rpc, struct rpc_bytes message)
+bool fs_is_own_job(const struct fs_call *call, const Alluxd__Jobs__Job *job)
 {
-    fs_list_on_message(service, rpc, message, &method_ListStatus);
+    return call->caller.superuser || strcmp(job->plan->user, rpc_call_user(call->rpc)) == 0;
 }
 
-static void on_ListStatus_start(void *service, struct rpc_call *rpc)
+/* --- The method table --- */
+
+#define POSIX_PATH(name) "/alluxd.posix.PosixService/" name
+
+/* The methods of each service. The arguments after the name are those of FS_UNARY(). */
+#define CLIENT(name, message, ...)                                                                 \
+    FS_CLIENT_PATH(name), RPC_CALLER_USER, FS_UNARY(alluxio__grpc__file__##message, __VA_ARGS__)
+#define WORKER(name, message, ...)                                                                 \
+    "/alluxio.grpc.file.FileSystemMasterWorkerService/" name, RPC_CALLER_SERVER,                   \
+        RPC_METHOD_LOWER_CASE, FS_UNARY(alluxio__grpc__file__##message, __VA_ARGS__)
+#define JOB(name, message, ...)                                                                    \
+    "/alluxio.grpc.file.FileSystemMasterJobService/" name, RPC_CALLER_SERVER,                      \
+        RPC_METHOD_LOWER_CASE, FS_UNARY(alluxio__grpc__file__##message, __VA_ARGS__)
+#define POSIX(name, message, ...)                                                                  \
+    POSIX_PATH(name), RPC_CALLER_USER, FS_UNARY(alluxd__posix__##message, __VA_ARGS__)
+
+static void on_list_start(void *service, struct rpc_call *rpc)
 {
     (void)service;
     (void)rpc; /* the request is the first message */
 }
 
-#define CLIENT(name)                                                                               \
-    {                                                                                              \
-        .path = FILE_PATH(FileSystemMasterClientService, name), .caller = RPC_CALLER_USER,         \
-        .on_unary = on_##name, .on_cancel = fs_call_on_cancel                                      \
-    }
-#define CLIENT_LOWER_CASE(name)                                                                    \
-    {                                                                                              \
-        .path = FILE_PATH(FileSystemMasterClientService, name), .caller = RPC_CALLER_USER,         \
-        .flags = RPC_METHOD_LOWER_CASE, .on_unary = on_##name, .on_cancel = fs_call_on_cancel      \
-    }
-#define WORKER(name)                                                                               \
-    {                                                                                              \
-        .path = FILE_PATH(FileSystemMasterWorkerService, name), .caller = RPC_CALLER_SERVER,       \
-        .flags = RPC_METHOD_LOWER_CASE, .on_unary = on_##name                                      \
-    }
-#define JOB(name)                                                                                  \
-    {                                                                                              \
-        .path = FILE_PATH(FileSystemMasterJobService, name), .caller = RPC_CALLER_SERVER,          \
-        .flags = RPC_METHOD_LOWER_CASE, .on_unary = on_##name                                      \
-    }
-#define JOBS(name)                                                                                 \
-    {                                                                                              \
-        .path = JOBS_PATH(name), .caller = RPC_CALLER_USER, .on_unary = on_##name                  \
-    }
-#define JOB_MASTER(name)                                                                           \
-    {                                                                                              \
-        .path = JOB_MASTER_PATH(name), .caller = RPC_CALLER_USER, .on_unary = on_JobMaster##name   \
-    }
-#define POSIX_FOR_WORKERS(name)                                                                    \
-    {                                                                                              \
-        .path = POSIX_PATH(name), .caller = RPC_CALLER_SERVER, .on_unary = on_##name,              \
-        .on_cancel = fs_call_on_cancel                                                             \
-    }
-#define POSIX(name)                                                                                \
-    {                                                                                              \
-        .path = POSIX_PATH(name), .caller = RPC_CALLER_USER, .on_unary = on_##name,                \
-        .on_cancel = fs_call_on_cancel                                                             \
-    }
-
 static const struct rpc_method methods[] = {
-    CLIENT(CheckAccess),
-    CLIENT(CheckConsistency),
-    CLIENT(Exists),
-    CLIENT(CompleteFile),
-    CLIENT(CreateDirectory),
-    CLIENT(CreateFile),
-    CLIENT(Free),
-    CLIENT(GetFilePath),
-    CLIENT(GetMountTable),
-    CLIENT(GetSyncPathList),
-    CLIENT(GetNewBlockIdForFile),
-    CLIENT(GetStatus),
-    {.path = FILE_PATH(FileSystemMasterClientService, ListStatus),
-     .caller = RPC_CALLER_USER,
-     .on_start = on_ListStatus_start,
-     .on_message = on_ListStatus,
-     .on_half_close = fs_list_on_half_close,
-     .on_writable = fs_list_on_writable,
-     .on_cancel = fs_list_on_cancel},
-    CLIENT(ListStatusPartial),
-    CLIENT(Mount),
-    CLIENT(Remove),
-    CLIENT(Rename),
-    CLIENT(ReverseResolve),
-    CLIENT(ScheduleAsyncPersistence),
-    CLIENT_LOWER_CASE(SetAcl),
-    CLIENT(SetAttribute),
-    CLIENT(StartSync),
-    CLIENT_LOWER_CASE(StopSync),
-    CLIENT(Unmount),
-    CLIENT(UpdateMount),
-    CLIENT(UpdateUfsMode),
-    CLIENT(GetStateLockHolders),
-    CLIENT(NeedsSync),
-    CLIENT(submitJob),
-    CLIENT_LOWER_CASE(StopJob),
-    CLIENT_LOWER_CASE(GetJobProgress),
-    WORKER(FileSystemHeartbeat),
-    WORKER(GetFileInfo),
-    WORKER(GetPinnedFileIds),
-    WORKER(GetUfsInfo),
-    JOB(GetFileInfo),
-    JOB(GetUfsInfo),
-    POSIX(SetTimes),
-    POSIX(RenameReplace),
-    POSIX(GrowFile),
-    POSIX(CommitInPlace),
-    POSIX(TakeTurn),
-    POSIX(ClaimFile),
-    POSIX(RewriteFile),
-    POSIX(RestoreFile),
-    POSIX(CommitFile),
-    POSIX(MakeFile),
-    POSIX(MakeDirectory),
-    POSIX(MakeLink),
-    POSIX_FOR_WORKERS(GetFileInfoFor),
-    POSIX_FOR_WORKERS(FindPersisted),
-    POSIX(GetStorageProblems),
-    POSIX(GetWriter),
-    POSIX(ListDirectory),
-    POSIX(AddBlock),
-    POSIX_FOR_WORKERS(PlaceFile),
-    POSIX_FOR_WORKERS(FindClient),
-    {.path = POSIX_PATH(WatchChanges),
-     .caller = RPC_CALLER_USER,
-     .flags = RPC_METHOD_LONG_POLL,
-     .on_unary = on_WatchChanges,
-     .on_cancel = fs_call_on_cancel},
-    JOB_MASTER(Cancel),
-    JOB_MASTER(GetJobStatus),
-    JOB_MASTER(GetJobStatusDetailed),
-    JOB_MASTER(GetJobServiceSummary),
-    JOB_MASTER(ListAll),
-    JOB_MASTER(Run),
-    JOB_MASTER(GetAllWorkerHealth),
-    JOB_MASTER(Submit),
-    JOB_MASTER(GetCmdStatus),
-    JOB_MASTER(GetCmdStatusDetailed),
-    JOBS(Submit),
-    JOBS(GetJobs),
-    JOBS(Cancel),
-    {0},
+    {CLIENT("CheckAccess", check_access_prequest, fs_check_access, .audited = "checkAccess")},
+    {CLIENT("CheckConsistency", check_consistency_prequest, fs_check_consistency,
+            .audited = "checkConsistency")},
+    {CLIENT("Exists", exists_prequest, fs_exists, .audited = "exists")},
+    {CLIENT("CompleteFile", complete_file_prequest, fs_complete_file, FS_COMPLETE_FILE_OPS,
+            "completeFile")},
+    {CLIENT("CreateDirectory", create_directory_prequest, fs_create_directory,
+            FS_CREATE_DIRECTORY_OPS, "mkdir")},
+    {CLIENT("CreateFile", create_file_prequest, fs_create_file, FS_CREATE_FILE_OPS, "createFile")},
+    {CLIENT("Free", free_prequest, fs_free, FS_FREE_FILE_OPS, "free")},
+    {CLIENT("GetFilePath", get_file_path_prequest, fs_get_file_path)},
+    {CLIENT("GetMountTable", get_mount_table_prequest, fs_get_mount_table,
+            .audited = "getMountPointInfo(checkUfs)")},
+    {CLIENT("GetSyncPathList", get_sync_path_list_prequest, fs_get_sync_path_list)},
+    {CLIENT("GetNewBlockIdForFile", get_new_block_id_for_file_prequest, fs_get_new_block_id,
+            FS_NEW_BLOCK_OPS, "getNewBlockIdForFile")},
+    {CLIENT("GetStatus", get_status_prequest, fs_get_status, FS_FILE_INFO_OPS, "getFileInfo")},
+    {FS_CLIENT_PATH("ListStatus"), RPC_CALLER_USER, .on_start = on_list_start,
+     .on_message = fs_list_on_message, .on_half_close = fs_list_on_half_close,
+     .on_writable = fs_list_on_writable, .on_cancel = fs_list_on_cancel,
+     .data = FS_METHOD(alluxio__grpc__file__list_status_prequest, fs_list_status,
+                       .audited = "listStatus")},
+    {CLIENT("ListStatusPartial", list_status_partial_prequest, fs_list_status_partial,
+            .audited = "listStatus")},
+    {CLIENT("Mount", mount_prequest, fs_mount, FS_MOUNT_OPS, "mount")},
+    {CLIENT("Remove", delete_prequest, fs_remove, FS_DELETE_OPS, "delete")},
+    {CLIENT("Rename", rename_prequest, fs_rename, FS_RENAME_OPS, "rename")},
+    {CLIENT("ReverseResolve", reverse_resolve_prequest, fs_reverse_resolve)},
+    {CLIENT("ScheduleAsyncPersistence", schedule_async_persistence_prequest,
+            fs_schedule_async_persistence, .audited = "scheduleAsyncPersistence")},
+    {FS_CLIENT_PATH("SetAcl"), RPC_CALLER_USER, RPC_METHOD_LOWER_CASE,
+     FS_UNARY(alluxio__grpc__file__set_acl_prequest, fs_set_acl, FS_SET_ACL_OPS, "setAcl")},
+    {CLIENT("SetAttribute", set_attribute_prequest, fs_set_attribute, FS_SET_ATTRIBUTE_OPS,
+            "setAttribute")},
+    {CLIENT("StartSync", start_sync_prequest, fs_start_sync, .audited = "startSync")},
+    {FS_CLIENT_PATH("StopSync"), RPC_CALLER_USER, RPC_METHOD_LOWER_CASE,
+     FS_UNARY(alluxio__grpc__file__stop_sync_prequest, fs_stop_sync, .audited = "stopSync")},
+    {CLIENT("Unmount", unmount_prequest, fs_unmount, FS_UNMOUNT_OPS, "unmount")},
+    {CLIENT("UpdateMount", update_mount_prequest, fs_update_mount, .audited = "updateMount")},
+    {CLIENT("UpdateUfsMode", update_ufs_mode_prequest, fs_update_ufs_mode,
+            .audited = "updateUfsMode")},
+    {CLIENT("GetStateLockHolders", get_state_lock_holders_prequest, fs_reply_empty)},
+    {CLIENT("NeedsSync", needs_sync_request, fs_needs_sync, .audited = "needsSync")},
+    {WORKER("FileSystemHeartbeat", file_system_heartbeat_prequest, file_system_heartbeat)},
+    {WORKER("GetFileInfo", get_file_info_prequest, fs_get_file_info)},
+    {WORKER("GetPinnedFileIds", get_pinned_file_ids_prequest, get_pinned_file_ids)},
+    {WORKER("GetUfsInfo", get_ufs_info_prequest, fs_get_ufs_info)},
+    {JOB("GetFileInfo", get_file_info_prequest, fs_get_file_info)},
+    {JOB("GetUfsInfo", get_ufs_info_prequest, fs_get_ufs_info)},
+    {POSIX("SetTimes", set_times_prequest, fs_set_times, FS_SET_ATTRIBUTE_OPS, "setAttribute")},
+    {POSIX("RenameReplace", rename_replace_prequest, fs_rename_replace, FS_RENAME_OPS, "rename")},
+    {POSIX("GrowFile", grow_file_prequest, fs_grow_file, FS_RENAME_OPS, "rename")},
+    {POSIX("CommitInPlace", commit_in_place_prequest, fs_commit_in_place, FS_RENAME_OPS, "rename")},
+    {POSIX("TakeTurn", take_turn_prequest, fs_take_turn)},
+    {POSIX("ClaimFile", claim_file_prequest, fs_claim_file)},
+    {POSIX("RewriteFile", rewrite_file_prequest, fs_rewrite_file, FS_CREATE_FILE_OPS,
+           "createFile")},
+    {POSIX("RestoreFile", restore_file_prequest, fs_restore_file, FS_COMPLETE_FILE_OPS,
+           "completeFile")},
+    {POSIX("CommitFile", commit_file_prequest, fs_commit_file, FS_COMPLETE_FILE_OPS,
+           "completeFile")},
+    {POSIX("MakeFile", make_file_prequest, fs_make_file, FS_CREATE_FILE_OPS, "createFile")},
+    {POSIX("MakeDirectory", make_directory_prequest, fs_make_directory, FS_CREATE_DIRECTORY_OPS,
+           "mkdir")},
+    {POSIX("MakeLink", make_link_prequest, fs_make_link, FS_CREATE_FILE_OPS, "createSymlink")},
+    {POSIX_PATH("GetFileInfoFor"), RPC_CALLER_SERVER,
+     FS_UNARY(alluxd__posix__get_file_info_for_prequest, fs_get_file_info_for)},
+    {POSIX_PATH("FindPersisted"), RPC_CALLER_SERVER,
+     FS_UNARY(alluxd__posix__find_persisted_prequest, find_persisted)},
+    {POSIX("GetStorageProblems", get_storage_problems_prequest, fs_run_blocking,
+           .blocking = get_storage_problems_now)},
+    {POSIX("GetWriter", get_writer_prequest, fs_get_writer)},
+    {POSIX("ListDirectory", list_directory_prequest, fs_list_directory, .audited = "listStatus")},
+    {POSIX("AddBlock", add_block_prequest, fs_add_block, FS_NEW_BLOCK_OPS, "getNewBlockIdForFile")},
+    {POSIX_PATH("PlaceFile"), RPC_CALLER_SERVER,
+     FS_UNARY(alluxd__posix__place_file_prequest, fs_place_file)},
+    {POSIX_PATH("FindClient"), RPC_CALLER_SERVER,
+     FS_UNARY(alluxd__posix__find_client_prequest, fs_find_client)},
+    {POSIX_PATH("WatchChanges"), RPC_CALLER_USER, RPC_METHOD_LONG_POLL,
+     FS_UNARY(alluxd__posix__watch_changes_prequest, fs_watch_changes)},
+    {.path = NULL},
 };
 
 /* Masters and workers identify themselves by a superuser's name. */

@@ -1,9 +1,9 @@
-/* FileSystemMasterClientService, FileSystemMasterWorkerService, FileSystemMasterJobService,
- * JobMasterClientService, and Alluxd's PosixService and JobService. The method tables are in
- * fs_service.c; the handlers are grouped by topic. */
+/* FileSystemMasterClientService, FileSystemMasterWorkerService, FileSystemMasterJobService, and
+ * Alluxd's PosixService. The method table is in fs_service.c; the handlers are grouped by topic. */
 #ifndef ALX_MASTER_FS_SERVICE_H
 #define ALX_MASTER_FS_SERVICE_H
 
+#include "alluxd/jobs.pb-c.h"
 #include "master/fs/fs_call.h"
 
 /* The rpc_server_options.servers of master->rpc. Needs master->groups and master->names. */
@@ -26,23 +26,8 @@ void fs_get_file_info(struct fs_call *call);
 void fs_get_file_info_for(struct fs_call *call);
 /* fs_datasets.c: add the datasets to the reply for workers. Returns false when memory runs out. */
 bool fs_add_datasets(struct fs_call *call, Alluxio__Grpc__File__GetPinnedFileIdsPResponse *reply);
-/* fs_jobs.c */
-void fs_submit_job(struct fs_call *call);
-void fs_get_jobs(struct fs_call *call);
-void fs_cancel_job(struct fs_call *call);
-void fs_stop_job(struct fs_call *call);
-void fs_get_job_progress(struct fs_call *call);
-/* fs_job_master.c */
-void fs_submit_java_job(struct fs_call *call);
-void fs_job_submit(struct fs_call *call);
-void fs_job_run(struct fs_call *call);
-void fs_job_cancel(struct fs_call *call);
-void fs_job_get_status(struct fs_call *call);
-void fs_job_get_command_status(struct fs_call *call);
-void fs_job_get_command(struct fs_call *call);
-void fs_job_list(struct fs_call *call);
-void fs_job_summarise(struct fs_call *call);
-void fs_job_get_workers(struct fs_call *call);
+/* Return true if the caller owns @job or is a superuser. Others must not see its failures. */
+bool fs_is_own_job(const struct fs_call *call, const Alluxd__Jobs__Job *job);
 /* fs_watch.c */
 void fs_watch_changes(struct fs_call *call);
 void fs_find_client(struct fs_call *call);
@@ -56,8 +41,7 @@ ALX_MUST_USE enum alx_code fs_new_lister(struct fs_call *call, struct lister_opt
 /* Sync the listing of @path as @options (may be NULL) request, then continue with @next. */
 void fs_list_fresh(struct fs_call *call, const char *path,
                    const Alluxio__Grpc__File__ListStatusPOptions *options, fs_step_fn next);
-void fs_list_on_message(struct master *master, struct rpc_call *rpc, struct rpc_bytes message,
-                        const struct fs_method *method);
+void fs_list_on_message(void *service, struct rpc_call *rpc, struct rpc_bytes message);
 void fs_list_on_half_close(void *service, struct rpc_call *rpc);
 void fs_list_on_writable(void *service, struct rpc_call *rpc);
 void fs_list_on_cancel(void *service, struct rpc_call *rpc);

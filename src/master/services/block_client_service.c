@@ -116,18 +116,17 @@ static void run_block_info(struct call_job *job)
 
 static void get_block_info(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
-    const ProtobufCMessageDescriptor *type =
-        &alluxio__grpc__block__get_block_info_prequest__descriptor;
     struct master *master = service;
     const struct group_list *groups = groups_cached(master->groups, rpc_call_user(call));
+    const struct call_method *method = rpc_call_method_data(call);
     const ProtobufCMessage *wire;
     struct alx_error err;
 
     if (groups == NULL) { /* the name service may block */
-        call_job_start_for_all(master, call, type, request, run_block_info);
+        call_job_start(master, call, request);
         return;
     }
-    wire = rpc_call_unpack(call, type, request, &err);
+    wire = rpc_call_unpack(call, method->request, request, &err);
     if (wire == NULL) {
         group_list_unref(groups);
         rpc_call_fail(call, &err);
@@ -152,9 +151,9 @@ static bool wanted(const Alluxio__Grpc__Block__GetBlockMasterInfoPOptions *optio
 #define WANTED(options, field)                                                                     \
     wanted((options), ALLUXIO__GRPC__BLOCK__BLOCK_MASTER_INFO_FIELD__##field)
 
-static void get_block_master_info(void *service, struct rpc_call *call, struct rpc_bytes request)
+static void get_block_master_info(struct master *master, struct rpc_call *call, const void *request)
 {
-    struct master *master = service;
+    const Alluxio__Grpc__Block__GetBlockMasterInfoPOptions *wire = request;
     Alluxio__Grpc__Block__GetBlockMasterInfoPResponse reply =
         ALLUXIO__GRPC__BLOCK__GET_BLOCK_MASTER_INFO_PRESPONSE__INIT;
     Alluxio__Grpc__Block__BlockMasterInfo info = ALLUXIO__GRPC__BLOCK__BLOCK_MASTER_INFO__INIT;
@@ -163,14 +162,7 @@ static void get_block_master_info(void *service, struct rpc_call *call, struct r
     Alluxio__Grpc__Block__BlockMasterInfo__UsedBytesOnTiersEntry used[BLOCK_TIERS_MAX],
         *used_list[BLOCK_TIERS_MAX];
     struct block_totals totals;
-    struct alx_error err;
-    const Alluxio__Grpc__Block__GetBlockMasterInfoPOptions *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__block__get_block_master_info_poptions__descriptor, request, &err);
 
-    if (wire == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
     block_master_totals(master->blocks, &totals);
     for (size_t i = 0; i < totals.tier_count; i++) {
         alluxio__grpc__block__block_master_info__capacity_bytes_on_tiers_entry__init(
@@ -257,17 +249,11 @@ static void get_worker_info_list(void *service, struct rpc_call *call, struct rp
     reply_workers(service, call, &filter);
 }
 
-static void get_worker_report(void *service, struct rpc_call *call, struct rpc_bytes request)
+static void get_worker_report(struct master *master, struct rpc_call *call, const void *request)
 {
+    const Alluxio__Grpc__Block__GetWorkerReportPOptions *wire = request;
     struct block_worker_filter filter = {0};
-    struct alx_error err;
-    const Alluxio__Grpc__Block__GetWorkerReportPOptions *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__block__get_worker_report_poptions__descriptor, request, &err);
 
-    if (wire == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
     /* An absent range defaults to the first value, ALL. */
     Alluxio__Grpc__Block__WorkerRange range =
         wire->has_workerrange ? wire->workerrange : ALLUXIO__GRPC__BLOCK__WORKER_RANGE__ALL;
@@ -290,7 +276,7 @@ static void get_worker_report(void *service, struct rpc_call *call, struct rpc_b
         filter.addresses = wire->addresses;
         filter.address_count = wire->n_addresses;
     }
-    reply_workers(service, call, &filter);
+    reply_workers(master, call, &filter);
 }
 
 static void get_worker_lost_storage(void *service, struct rpc_call *call, struct rpc_bytes request)
@@ -310,23 +296,13 @@ static void get_worker_lost_storage(void *service, struct rpc_call *call, struct
     rpc_call_reply(call, &reply.base);
 }
 
-static void remove_decommissioned_worker(void *service, struct rpc_call *call,
-                                         struct rpc_bytes request)
+static void remove_decommissioned_worker(struct master *master, struct rpc_call *call,
+                                         const void *request)
 {
-    Alluxio__Grpc__Block__RemoveDecommissionedWorkerPResponse reply =
-        ALLUXIO__GRPC__BLOCK__REMOVE_DECOMMISSIONED_WORKER_PRESPONSE__INIT;
-    struct master *master = service;
+    const Alluxio__Grpc__Block__RemoveDecommissionedWorkerPOptions *wire = request;
     struct block_found worker = {0};
     struct alx_error err;
-    const Alluxio__Grpc__Block__RemoveDecommissionedWorkerPOptions *wire =
-        (const void *)rpc_call_unpack(
-            call, &alluxio__grpc__block__remove_decommissioned_worker_poptions__descriptor, request,
-            &err);
 
-    if (wire == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
     if (block_master_find(master->blocks, text_or_empty(wire->workername), 0, rpc_call_arena(call),
                           &worker, &err) != ALX_OK ||
         !worker.leaving) {
@@ -335,25 +311,22 @@ static void remove_decommissioned_worker(void *service, struct rpc_call *call,
                            text_or_empty(wire->workername));
         return;
     }
-    rpc_call_reply(call, &reply.base); /* the worker is forgotten once it stops */
+    rpc_call_reply_empty(call); /* the worker is forgotten once it stops */
 }
 
 const struct rpc_method block_client_methods[] = {
-    {.path = PATH("GetBlockInfo"), .caller = RPC_CALLER_USER, .on_unary = get_block_info},
-    {.path = PATH("GetBlockMasterInfo"),
-     .caller = RPC_CALLER_USER,
-     .on_unary = get_block_master_info},
-    {.path = PATH("GetCapacityBytes"), .caller = RPC_CALLER_USER, .on_unary = get_capacity_bytes},
-    {.path = PATH("GetUsedBytes"), .caller = RPC_CALLER_USER, .on_unary = get_used_bytes},
-    {.path = PATH("GetWorkerInfoList"),
-     .caller = RPC_CALLER_USER,
-     .on_unary = get_worker_info_list},
-    {.path = PATH("GetWorkerReport"), .caller = RPC_CALLER_USER, .on_unary = get_worker_report},
-    {.path = PATH("GetWorkerLostStorage"),
-     .caller = RPC_CALLER_USER,
-     .on_unary = get_worker_lost_storage},
-    {.path = PATH("RemoveDecommissionedWorker"),
-     .caller = RPC_CALLER_USER,
-     .on_unary = remove_decommissioned_worker},
+    {PATH("GetBlockInfo"), RPC_CALLER_USER, 0, .on_unary = get_block_info,
+     .data = CALL_METHOD(alluxio__grpc__block__get_block_info_prequest, .run = run_block_info)},
+    {PATH("GetBlockMasterInfo"), RPC_CALLER_USER, 0,
+     ON_LOOP(alluxio__grpc__block__get_block_master_info_poptions, get_block_master_info)},
+    {PATH("GetCapacityBytes"), RPC_CALLER_USER, 0, .on_unary = get_capacity_bytes},
+    {PATH("GetUsedBytes"), RPC_CALLER_USER, 0, .on_unary = get_used_bytes},
+    {PATH("GetWorkerInfoList"), RPC_CALLER_USER, 0, .on_unary = get_worker_info_list},
+    {PATH("GetWorkerReport"), RPC_CALLER_USER, 0,
+     ON_LOOP(alluxio__grpc__block__get_worker_report_poptions, get_worker_report)},
+    {PATH("GetWorkerLostStorage"), RPC_CALLER_USER, 0, .on_unary = get_worker_lost_storage},
+    {PATH("RemoveDecommissionedWorker"), RPC_CALLER_USER, 0,
+     ON_LOOP(alluxio__grpc__block__remove_decommissioned_worker_poptions,
+             remove_decommissioned_worker)},
     {.path = NULL},
 };

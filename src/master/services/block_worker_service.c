@@ -17,6 +17,7 @@
 #include "master/access/conf_updates.h"
 #include "master/namespace/memory_read.h"
 #include "master/services/services.h"
+#include "master/upkeep/call_job.h"
 #include "master/upkeep/cluster_metrics.h"
 #include "master/upkeep/conf_check.h"
 
@@ -28,25 +29,17 @@
 /* A million ids take 8 MB unpacked, and a message has at most 100 MB. */
 #define MESSAGE_ARENA_BYTES (8u * LIMIT_MESSAGE_BYTES)
 
-static void reply_empty(struct rpc_call *call)
-{
-    rpc_call_reply_bytes(call, (struct rpc_bytes){.data = (const uint8_t *)"", .length_bytes = 0});
-}
-
 /* --- IDs and registration leases --- */
 
-static void get_worker_id(void *service, struct rpc_call *call, struct rpc_bytes request)
+static void get_worker_id(struct master *master, struct rpc_call *call, const void *request)
 {
-    struct master *master = service;
+    const Alluxio__Grpc__Block__GetWorkerIdPRequest *wire = request;
     Alluxio__Grpc__Block__GetWorkerIdPResponse reply =
         ALLUXIO__GRPC__BLOCK__GET_WORKER_ID_PRESPONSE__INIT;
     Alluxio__Grpc__WorkerNetAddress nowhere = ALLUXIO__GRPC__WORKER_NET_ADDRESS__INIT;
     struct alx_error err;
-    const Alluxio__Grpc__Block__GetWorkerIdPRequest *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__block__get_worker_id_prequest__descriptor, request, &err);
 
-    if (wire == NULL ||
-        block_master_worker_id(master->blocks,
+    if (block_master_worker_id(master->blocks,
                                wire->workernetaddress != NULL ? wire->workernetaddress : &nowhere,
                                &reply.workerid, &err) != ALX_OK) {
         rpc_call_fail(call, &err);
@@ -56,36 +49,32 @@ static void get_worker_id(void *service, struct rpc_call *call, struct rpc_bytes
     rpc_call_reply(call, &reply.base);
 }
 
-static void notify_worker_id(void *service, struct rpc_call *call, struct rpc_bytes request)
+static void notify_worker_id(struct master *master, struct rpc_call *call, const void *request)
 {
-    struct master *master = service;
+    const Alluxio__Grpc__Block__NotifyWorkerIdPRequest *wire = request;
     Alluxio__Grpc__WorkerNetAddress nowhere = ALLUXIO__GRPC__WORKER_NET_ADDRESS__INIT;
     struct alx_error err;
-    const Alluxio__Grpc__Block__NotifyWorkerIdPRequest *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__block__notify_worker_id_prequest__descriptor, request, &err);
 
-    if (wire == NULL ||
-        block_master_notify_worker_id(
+    if (block_master_notify_worker_id(
             master->blocks, wire->workerid,
             wire->workernetaddress != NULL ? wire->workernetaddress : &nowhere, &err) != ALX_OK) {
         rpc_call_fail(call, &err);
         return;
     }
-    reply_empty(call);
+    rpc_call_reply_empty(call);
 }
 
-static void request_register_lease(void *service, struct rpc_call *call, struct rpc_bytes request)
+static void request_register_lease(struct master *master, struct rpc_call *call,
+                                   const void *request)
 {
-    struct master *master = service;
+    const Alluxio__Grpc__Block__GetRegisterLeasePRequest *wire = request;
     Alluxio__Grpc__Block__GetRegisterLeasePResponse reply =
         ALLUXIO__GRPC__BLOCK__GET_REGISTER_LEASE_PRESPONSE__INIT;
     struct alx_error err;
     bool allowed = false;
-    const Alluxio__Grpc__Block__GetRegisterLeasePRequest *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__block__get_register_lease_prequest__descriptor, request, &err);
 
-    if (wire == NULL || block_master_request_lease(master->blocks, wire->workerid, &allowed,
-                                                   &reply.expiryms, &err) != ALX_OK) {
+    if (block_master_request_lease(master->blocks, wire->workerid, &allowed, &reply.expiryms,
+                                   &err) != ALX_OK) {
         rpc_call_fail(call, &err);
         return;
     }
@@ -102,24 +91,23 @@ struct large_call {
     struct master *master;
     struct rpc_call *rpc;
     struct rpc_bytes request;
-    void (*work)(struct master *master, struct rpc_call *rpc, struct rpc_bytes request);
 };
 
 static void run_large(struct pool_job *job)
 {
     struct large_call *large = container_of(job, struct large_call, job);
 
-    large->work(large->master, large->rpc, large->request);
+    call_serve(large->master, large->rpc, large->request);
 }
 
-static void dispatch_by_size(struct master *master, struct rpc_call *rpc, struct rpc_bytes request,
-                             void (*work)(struct master *, struct rpc_call *, struct rpc_bytes))
+static void dispatch_by_size(void *service, struct rpc_call *rpc, struct rpc_bytes request)
 {
+    struct master *master = service;
     struct large_call *large;
     struct alx_error err;
 
     if (request.length_bytes <= LOOP_BYTES_MAX) {
-        work(master, rpc, request);
+        call_serve(master, rpc, request);
         return;
     }
     large = arena_alloc(rpc_call_arena(rpc), sizeof(*large));
@@ -128,23 +116,22 @@ static void dispatch_by_size(struct master *master, struct rpc_call *rpc, struct
         return;
     }
     *large = (struct large_call){
-        .job = {.run = run_large}, .master = master, .rpc = rpc, .request = request, .work = work};
+        .job = {.run = run_large}, .master = master, .rpc = rpc, .request = request};
     if (pool_submit(master->lists, &large->job, &err) != ALX_OK) {
         rpc_call_fail(rpc, &err);
     }
 }
 
-static void handle_heartbeat(struct master *master, struct rpc_call *call, struct rpc_bytes request)
+static void handle_heartbeat(struct master *master, struct rpc_call *call, const void *request)
 {
+    const Alluxio__Grpc__Block__BlockHeartbeatPRequest *wire = request;
     Alluxio__Grpc__Block__BlockHeartbeatPResponse reply =
         ALLUXIO__GRPC__BLOCK__BLOCK_HEARTBEAT_PRESPONSE__INIT;
     struct conf_updates changes;
     struct alx_error err;
-    const Alluxio__Grpc__Block__BlockHeartbeatPRequest *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__block__block_heartbeat_prequest__descriptor, request, &err);
 
-    if (wire == NULL || block_master_heartbeat(master->blocks, wire, rpc_call_arena(call),
-                                               &reply.command, &err) != ALX_OK) {
+    if (block_master_heartbeat(master->blocks, wire, rpc_call_arena(call), &reply.command, &err) !=
+        ALX_OK) {
         rpc_call_fail(call, &err);
         return;
     }
@@ -169,11 +156,6 @@ static void handle_heartbeat(struct master *master, struct rpc_call *call, struc
     rpc_call_reply(call, &reply.base);
 }
 
-static void block_heartbeat(void *service, struct rpc_call *call, struct rpc_bytes request)
-{
-    dispatch_by_size(service, call, request, handle_heartbeat);
-}
-
 static void note_configuration(struct master *master,
                                const Alluxio__Grpc__Block__RegisterWorkerPRequest *request)
 {
@@ -183,27 +165,19 @@ static void note_configuration(struct master *master,
     }
 }
 
-static void handle_registration(struct master *master, struct rpc_call *call,
-                                struct rpc_bytes request)
+static void handle_registration(struct master *master, struct rpc_call *call, const void *request)
 {
+    const Alluxio__Grpc__Block__RegisterWorkerPRequest *wire = request;
     struct block_registration *registration;
     struct alx_error err;
-    const Alluxio__Grpc__Block__RegisterWorkerPRequest *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__block__register_worker_prequest__descriptor, request, &err);
 
-    if (wire == NULL ||
-        block_master_register_begin(master->blocks, wire, &registration, &err) != ALX_OK ||
+    if (block_master_register_begin(master->blocks, wire, &registration, &err) != ALX_OK ||
         block_registration_finish(registration, &err) != ALX_OK) {
         rpc_call_fail(call, &err);
         return;
     }
     note_configuration(master, wire);
-    reply_empty(call);
-}
-
-static void register_worker(void *service, struct rpc_call *call, struct rpc_bytes request)
-{
-    dispatch_by_size(service, call, request, handle_registration);
+    rpc_call_reply_empty(call);
 }
 
 /* --- Streaming registration ---
@@ -398,30 +372,28 @@ static void register_stream_message(void *service, struct rpc_call *call, struct
     registering_wake(stream);
 }
 
-static void register_stream_half_close(void *service, struct rpc_call *call)
+/* Note the end of the messages. @stream is NULL if the start failed. */
+static void registering_close(struct registering *stream, bool cancelled)
 {
-    struct registering *stream = rpc_call_state(call);
-
-    (void)service;
     if (stream != NULL) {
         pthread_mutex_lock(&stream->lock);
         stream->half_closed = true;
+        stream->cancelled |= cancelled;
         pthread_mutex_unlock(&stream->lock);
         registering_wake(stream);
     }
 }
 
+static void register_stream_half_close(void *service, struct rpc_call *call)
+{
+    (void)service;
+    registering_close(rpc_call_state(call), false);
+}
+
 static void register_stream_cancel(void *service, struct rpc_call *call)
 {
-    struct registering *stream = rpc_call_state(call);
-
     (void)service;
-    if (stream != NULL) {
-        pthread_mutex_lock(&stream->lock);
-        stream->cancelled = true;
-        pthread_mutex_unlock(&stream->lock);
-        registering_wake(stream);
-    }
+    registering_close(rpc_call_state(call), true);
 }
 
 /* --- Commits --- */
@@ -439,7 +411,7 @@ static void commit_done(struct proposal *proposal)
     /* Meanwhile the file may have been completed (the length is known) or deleted (it is
      * irrelevant). */
     if (code == ALX_OK || code == ALX_ALREADY_EXISTS || code == ALX_NOT_FOUND) {
-        reply_empty(commit->call);
+        rpc_call_reply_empty(commit->call);
     } else {
         rpc_call_fail(commit->call, &proposal->error);
     }
@@ -510,14 +482,12 @@ static bool valid_block(int64_t block_id, int64_t length, struct alx_error *err)
     return true;
 }
 
-static void commit_block(void *service, struct rpc_call *call, struct rpc_bytes request)
+static void commit_block(struct master *master, struct rpc_call *call, const void *request)
 {
-    struct master *master = service;
+    const Alluxio__Grpc__Block__CommitBlockPRequest *wire = request;
     struct alx_error err;
-    const Alluxio__Grpc__Block__CommitBlockPRequest *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__block__commit_block_prequest__descriptor, request, &err);
 
-    if (wire == NULL || !valid_block(wire->blockid, wire->length, &err)) {
+    if (!valid_block(wire->blockid, wire->length, &err)) {
         rpc_call_fail(call, &err);
         return;
     }
@@ -541,23 +511,21 @@ static void commit_block(void *service, struct rpc_call *call, struct rpc_bytes 
         break;
     case BLOCK_OF_NO_FILE: /* deleted while being written: have the worker remove it */
         block_master_trim(master->blocks, block_id, 0);
-        reply_empty(call);
+        rpc_call_reply_empty(call);
         break;
     case BLOCK_KNOWN:
-        reply_empty(call);
+        rpc_call_reply_empty(call);
         break;
     }
 }
 
 /* Commit a block that exists only in the UFS. */
-static void commit_block_in_ufs(void *service, struct rpc_call *call, struct rpc_bytes request)
+static void commit_block_in_ufs(struct master *master, struct rpc_call *call, const void *request)
 {
-    struct master *master = service;
+    const Alluxio__Grpc__Block__CommitBlockInUfsPRequest *wire = request;
     struct alx_error err;
-    const Alluxio__Grpc__Block__CommitBlockInUfsPRequest *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__block__commit_block_in_ufs_prequest__descriptor, request, &err);
 
-    if (wire == NULL || !valid_block(wire->blockid, wire->length, &err)) {
+    if (!valid_block(wire->blockid, wire->length, &err)) {
         rpc_call_fail(call, &err);
         return;
     }
@@ -566,36 +534,32 @@ static void commit_block_in_ufs(void *service, struct rpc_call *call, struct rpc
         BLOCK_TO_COMMIT) {
         commit_length(master, call, block_id, (uint64_t)wire->length);
     } else {
-        reply_empty(call);
+        rpc_call_reply_empty(call);
     }
 }
 
 const struct rpc_method block_worker_methods[] = {
-    {.path = PATH("GetWorkerId"),
-     .caller = RPC_CALLER_SERVER,
-     .flags = RPC_METHOD_LOWER_CASE,
-     .on_unary = get_worker_id},
-    {.path = PATH("NotifyWorkerId"), .caller = RPC_CALLER_SERVER, .on_unary = notify_worker_id},
-    {.path = PATH("RequestRegisterLease"),
-     .caller = RPC_CALLER_SERVER,
-     .on_unary = request_register_lease},
-    {.path = PATH("RegisterWorker"), .caller = RPC_CALLER_SERVER, .on_unary = register_worker},
+    {PATH("GetWorkerId"), RPC_CALLER_SERVER, RPC_METHOD_LOWER_CASE,
+     ON_LOOP(alluxio__grpc__block__get_worker_id_prequest, get_worker_id)},
+    {PATH("NotifyWorkerId"), RPC_CALLER_SERVER, 0,
+     ON_LOOP(alluxio__grpc__block__notify_worker_id_prequest, notify_worker_id)},
+    {PATH("RequestRegisterLease"), RPC_CALLER_SERVER, 0,
+     ON_LOOP(alluxio__grpc__block__get_register_lease_prequest, request_register_lease)},
+    {PATH("RegisterWorker"), RPC_CALLER_SERVER, 0, .on_unary = dispatch_by_size,
+     .data =
+         CALL_METHOD(alluxio__grpc__block__register_worker_prequest, .serve = handle_registration)},
     {.path = PATH("RegisterWorkerStream"),
      .caller = RPC_CALLER_SERVER,
      .on_start = register_stream_start,
      .on_message = register_stream_message,
      .on_half_close = register_stream_half_close,
      .on_cancel = register_stream_cancel},
-    {.path = PATH("BlockHeartbeat"),
-     .caller = RPC_CALLER_SERVER,
-     .flags = RPC_METHOD_LOWER_CASE,
-     .on_unary = block_heartbeat},
-    {.path = PATH("CommitBlock"),
-     .caller = RPC_CALLER_SERVER,
-     .flags = RPC_METHOD_LOWER_CASE,
-     .on_unary = commit_block},
-    {.path = PATH("CommitBlockInUfs"),
-     .caller = RPC_CALLER_SERVER,
-     .on_unary = commit_block_in_ufs},
+    {PATH("BlockHeartbeat"), RPC_CALLER_SERVER, RPC_METHOD_LOWER_CASE, .on_unary = dispatch_by_size,
+     .data =
+         CALL_METHOD(alluxio__grpc__block__block_heartbeat_prequest, .serve = handle_heartbeat)},
+    {PATH("CommitBlock"), RPC_CALLER_SERVER, RPC_METHOD_LOWER_CASE,
+     ON_LOOP(alluxio__grpc__block__commit_block_prequest, commit_block)},
+    {PATH("CommitBlockInUfs"), RPC_CALLER_SERVER, 0,
+     ON_LOOP(alluxio__grpc__block__commit_block_in_ufs_prequest, commit_block_in_ufs)},
     {.path = NULL},
 };

@@ -70,9 +70,9 @@ static void fill_member(const struct namespace *ns, struct journal_member *from,
     out->priority = members_priority(ns, from->address);
 }
 
-static void get_master(void *service, struct rpc_call *call, struct rpc_bytes request)
+static void get_master(struct master *master, struct rpc_call *call, const void *request)
 {
-    struct master *master = service;
+    const Alluxd__Master__GetMasterRequest *query = request;
     Alluxd__Master__GetMasterReply reply = ALLUXD__MASTER__GET_MASTER_REPLY__INIT;
     Alluxd__Master__Member wire[JOURNAL_MEMBERS_MAX], *pointers[JOURNAL_MEMBERS_MAX];
     struct journal_member members[JOURNAL_MEMBERS_MAX];
@@ -80,13 +80,6 @@ static void get_master(void *service, struct rpc_call *call, struct rpc_bytes re
     struct alx_error err;
     char trouble[512];
 
-    const Alluxd__Master__GetMasterRequest *query = (const void *)rpc_call_unpack(
-        call, &alluxd__master__get_master_request__descriptor, request, &err);
-
-    if (query == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
     if (query->configuration) { /* omitted if out of memory */
         reply.configuration =
             conf_properties(master->conf, rpc_call_arena(call), &reply.n_configuration);
@@ -125,40 +118,37 @@ static enum alx_code check_address(const char *address, struct alx_error *err)
 static void run_add(struct call_job *job)
 {
     const Alluxd__Master__MemberRequest *wire = (const void *)job->request;
-    Alluxd__Master__MemberReply reply = ALLUXD__MASTER__MEMBER_REPLY__INIT;
     struct alx_error err;
     enum alx_code code = check_address(wire->address, &err);
 
     if (code == ALX_OK) {
         code = journal_add_member(job->master->journal, wire->address, wire->force, &err);
     }
-    call_job_finish(job, wire->address, code, &reply.base, &err);
+    call_job_finish(job, wire->address, code, NULL, &err);
 }
 
 static void run_remove(struct call_job *job)
 {
     const Alluxd__Master__MemberRequest *wire = (const void *)job->request;
-    Alluxd__Master__MemberReply reply = ALLUXD__MASTER__MEMBER_REPLY__INIT;
     struct alx_error err;
     enum alx_code code = check_address(wire->address, &err);
 
     if (code == ALX_OK) {
         code = members_remove(job->master, wire->address, wire->force, &err);
     }
-    call_job_finish(job, wire->address, code, &reply.base, &err);
+    call_job_finish(job, wire->address, code, NULL, &err);
 }
 
 static void run_priority(struct call_job *job)
 {
     const Alluxd__Master__SetPriorityRequest *wire = (const void *)job->request;
-    Alluxd__Master__SetPriorityReply reply = ALLUXD__MASTER__SET_PRIORITY_REPLY__INIT;
     struct alx_error err;
     enum alx_code code = check_address(wire->address, &err);
 
     if (code == ALX_OK) {
         code = members_set_priority(job->master, wire->address, wire->priority, &err);
     }
-    call_job_finish(job, wire->address, code, &reply.base, &err);
+    call_job_finish(job, wire->address, code, NULL, &err);
 }
 
 static void run_transfer(struct call_job *job)
@@ -243,10 +233,9 @@ static void run_checkpoint(struct call_job *job)
 static void run_pause(struct call_job *job)
 {
     const Alluxd__Master__PauseRequest *wire = (const void *)job->request;
-    Alluxd__Master__PauseReply reply = ALLUXD__MASTER__PAUSE_REPLY__INIT;
 
     journal_pause_elections(job->master->journal, wire->paused != 0);
-    call_job_finish(job, wire->paused ? "true" : "false", ALX_OK, &reply.base, NULL);
+    call_job_finish(job, wire->paused ? "true" : "false", ALX_OK, NULL, NULL);
 }
 
 static void run_backup(struct call_job *job)
@@ -261,7 +250,6 @@ static void run_backup(struct call_job *job)
 static void run_check_superuser(struct call_job *job)
 {
     const Alluxd__Master__CheckSuperuserRequest *wire = (const void *)job->request;
-    Alluxd__Master__CheckSuperuserReply reply = ALLUXD__MASTER__CHECK_SUPERUSER_REPLY__INIT;
     struct alx_error err;
 
     if (call_job_check_user(job, text_or_empty(wire->user), &err) != ALX_OK) {
@@ -271,46 +259,30 @@ static void run_check_superuser(struct call_job *job)
                                                 .code = err.code});
         rpc_call_fail(job->call, &err);
     } else {
-        rpc_call_reply(job->call, &reply.base);
+        rpc_call_reply_empty(job->call);
     }
 }
-
-static void check_superuser(void *service, struct rpc_call *call, struct rpc_bytes request)
-{
-    call_job_start_for_all(service, call, &alluxd__master__check_superuser_request__descriptor,
-                           request, run_check_superuser);
-}
-
-/* Define the RPC callback of a mutating method. */
-#define CHANGE(name, command, request_name, run)                                                   \
-    static void name(void *service, struct rpc_call *call, struct rpc_bytes request)               \
-    {                                                                                              \
-        call_job_start(service, call, command, &alluxd__master__##request_name##__descriptor,      \
-                       request, run);                                                              \
-    }
-CHANGE(add_member, "addMaster", member_request, run_add)
-CHANGE(remove_member, "removeMaster", member_request, run_remove)
-CHANGE(set_priority, "setPriority", set_priority_request, run_priority)
-CHANGE(transfer_leadership, "transferLeadership", transfer_request, run_transfer)
-CHANGE(decommission_worker, "decommissionWorker", decommission_request, run_decommission)
-CHANGE(pause_elections, "pauseElections", pause_request, run_pause)
-CHANGE(take_checkpoint, "checkpoint", take_checkpoint_request, run_checkpoint)
-CHANGE(write_backup, "backup", write_backup_request, run_backup)
 
 const struct rpc_method control_methods[] = {
-    {.path = PATH("GetMaster"), .caller = RPC_CALLER_USER, .on_unary = get_master},
-    {.path = PATH("AddMember"), .caller = RPC_CALLER_USER, .on_unary = add_member},
-    {.path = PATH("RemoveMember"), .caller = RPC_CALLER_USER, .on_unary = remove_member},
-    {.path = PATH("SetPriority"), .caller = RPC_CALLER_USER, .on_unary = set_priority},
-    {.path = PATH("TransferLeadership"),
-     .caller = RPC_CALLER_USER,
-     .on_unary = transfer_leadership},
-    {.path = PATH("DecommissionWorker"),
-     .caller = RPC_CALLER_USER,
-     .on_unary = decommission_worker},
-    {.path = PATH("CheckSuperuser"), .caller = RPC_CALLER_SERVER, .on_unary = check_superuser},
-    {.path = PATH("PauseElections"), .caller = RPC_CALLER_USER, .on_unary = pause_elections},
-    {.path = PATH("TakeCheckpoint"), .caller = RPC_CALLER_USER, .on_unary = take_checkpoint},
-    {.path = PATH("WriteBackup"), .caller = RPC_CALLER_USER, .on_unary = write_backup},
+    {PATH("GetMaster"), RPC_CALLER_USER, 0,
+     ON_LOOP(alluxd__master__get_master_request, get_master)},
+    {PATH("AddMember"), RPC_CALLER_USER, 0,
+     IN_POOL("addMaster", alluxd__master__member_request, run_add)},
+    {PATH("RemoveMember"), RPC_CALLER_USER, 0,
+     IN_POOL("removeMaster", alluxd__master__member_request, run_remove)},
+    {PATH("SetPriority"), RPC_CALLER_USER, 0,
+     IN_POOL("setPriority", alluxd__master__set_priority_request, run_priority)},
+    {PATH("TransferLeadership"), RPC_CALLER_USER, 0,
+     IN_POOL("transferLeadership", alluxd__master__transfer_request, run_transfer)},
+    {PATH("DecommissionWorker"), RPC_CALLER_USER, 0,
+     IN_POOL("decommissionWorker", alluxd__master__decommission_request, run_decommission)},
+    {PATH("CheckSuperuser"), RPC_CALLER_SERVER, 0,
+     IN_POOL(NULL, alluxd__master__check_superuser_request, run_check_superuser)},
+    {PATH("PauseElections"), RPC_CALLER_USER, 0,
+     IN_POOL("pauseElections", alluxd__master__pause_request, run_pause)},
+    {PATH("TakeCheckpoint"), RPC_CALLER_USER, 0,
+     IN_POOL("checkpoint", alluxd__master__take_checkpoint_request, run_checkpoint)},
+    {PATH("WriteBackup"), RPC_CALLER_USER, 0,
+     IN_POOL("backup", alluxd__master__write_backup_request, run_backup)},
     {.path = NULL},
 };

@@ -113,8 +113,6 @@ static enum alx_code check_is_unavailable(struct master *master, const char *add
 static void run_remove(struct call_job *job)
 {
     const Alluxio__Grpc__Journal__RemoveQuorumServerPRequest *wire = (const void *)job->request;
-    Alluxio__Grpc__Journal__RemoveQuorumServerPResponse reply =
-        ALLUXIO__GRPC__JOURNAL__REMOVE_QUORUM_SERVER_PRESPONSE__INIT;
     char address[JOURNAL_ADDRESS_BYTES] = "";
     struct alx_error err;
     enum alx_code code = join_address(wire->serveraddress, address, &err);
@@ -125,14 +123,7 @@ static void run_remove(struct call_job *job)
     if (code == ALX_OK) {
         code = members_remove(job->master, address, false, &err);
     }
-    call_job_finish(job, address, code, &reply.base, &err);
-}
-
-static void remove_quorum_server(void *service, struct rpc_call *call, struct rpc_bytes request)
-{
-    call_job_start(service, call, "removeMaster",
-                   &alluxio__grpc__journal__remove_quorum_server_prequest__descriptor, request,
-                   run_remove);
+    call_job_finish(job, address, code, NULL, &err);
 }
 
 /* --- Leadership transfer ---
@@ -186,31 +177,17 @@ static void run_transfer(struct call_job *job)
     }
 }
 
-static void transfer_leadership(void *service, struct rpc_call *call, struct rpc_bytes request)
+static void get_transfer_leader_message(struct master *master, struct rpc_call *call,
+                                        const void *request)
 {
-    call_job_start(service, call, "transferLeadership",
-                   &alluxio__grpc__journal__transfer_leadership_prequest__descriptor, request,
-                   run_transfer);
-}
-
-static void get_transfer_leader_message(void *service, struct rpc_call *call,
-                                        struct rpc_bytes request)
-{
+    const Alluxio__Grpc__Journal__GetTransferLeaderMessagePRequest *wire = request;
     Alluxio__Grpc__Journal__GetTransferLeaderMessagePResponse reply =
         ALLUXIO__GRPC__JOURNAL__GET_TRANSFER_LEADER_MESSAGE_PRESPONSE__INIT;
     Alluxio__Grpc__Journal__TransferLeaderMessage message =
         ALLUXIO__GRPC__JOURNAL__TRANSFER_LEADER_MESSAGE__INIT;
     struct alx_error err;
-    const Alluxio__Grpc__Journal__GetTransferLeaderMessagePRequest *wire =
-        (const void *)rpc_call_unpack(
-            call, &alluxio__grpc__journal__get_transfer_leader_message_prequest__descriptor,
-            request, &err);
 
-    (void)service;
-    if (wire == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
+    (void)master;
     err.message[0] = '\0';
     pthread_mutex_lock(&failures.lock);
     for (size_t i = 0; i < FAILURES_MAX; i++) {
@@ -226,36 +203,24 @@ static void get_transfer_leader_message(void *service, struct rpc_call *call,
 
 static void run_reset(struct call_job *job)
 {
-    Alluxio__Grpc__Journal__ResetPrioritiesPResponse reply =
-        ALLUXIO__GRPC__JOURNAL__RESET_PRIORITIES_PRESPONSE__INIT;
     struct alx_error err;
     enum alx_code code = members_set_priority(job->master, NULL, MEMBERS_PRIORITY, &err);
 
-    call_job_finish(job, NULL, code, &reply.base, &err);
-}
-
-static void reset_priorities(void *service, struct rpc_call *call, struct rpc_bytes request)
-{
-    call_job_start(service, call, "resetPriorities",
-                   &alluxio__grpc__journal__reset_priorities_prequest__descriptor, request,
-                   run_reset);
+    call_job_finish(job, NULL, code, NULL, &err);
 }
 
 const struct rpc_method journal_methods[] = {
-    {.path = PATH("GetQuorumInfo"),
-     .caller = RPC_CALLER_USER,
-     .flags = RPC_METHOD_LOWER_CASE,
-     .on_unary = get_quorum_info},
-    {.path = PATH("RemoveQuorumServer"),
-     .caller = RPC_CALLER_USER,
-     .on_unary = remove_quorum_server},
-    {.path = PATH("TransferLeadership"),
-     .caller = RPC_CALLER_USER,
-     .on_unary = transfer_leadership},
-    {.path = PATH("ResetPriorities"), .caller = RPC_CALLER_USER, .on_unary = reset_priorities},
-    {.path = PATH("GetTransferLeaderMessage"),
-     .caller = RPC_CALLER_USER,
-     .on_unary = get_transfer_leader_message},
-    {.path = PATH("GetNodeState"), .caller = RPC_CALLER_USER, .on_unary = get_node_state},
+    {PATH("GetQuorumInfo"), RPC_CALLER_USER, RPC_METHOD_LOWER_CASE, .on_unary = get_quorum_info},
+    {PATH("RemoveQuorumServer"), RPC_CALLER_USER, 0,
+     IN_POOL("removeMaster", alluxio__grpc__journal__remove_quorum_server_prequest, run_remove)},
+    {PATH("TransferLeadership"), RPC_CALLER_USER, 0,
+     IN_POOL("transferLeadership", alluxio__grpc__journal__transfer_leadership_prequest,
+             run_transfer)},
+    {PATH("ResetPriorities"), RPC_CALLER_USER, 0,
+     IN_POOL("resetPriorities", alluxio__grpc__journal__reset_priorities_prequest, run_reset)},
+    {PATH("GetTransferLeaderMessage"), RPC_CALLER_USER, 0,
+     ON_LOOP(alluxio__grpc__journal__get_transfer_leader_message_prequest,
+             get_transfer_leader_message)},
+    {PATH("GetNodeState"), RPC_CALLER_USER, 0, .on_unary = get_node_state},
     {.path = NULL},
 };

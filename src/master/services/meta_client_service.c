@@ -86,9 +86,9 @@ static bool fill_masters(struct master *master, struct arena *arena,
     return info->masteraddresses != NULL;
 }
 
-static void get_master_info(void *service, struct rpc_call *call, struct rpc_bytes request)
+static void get_master_info(struct master *master, struct rpc_call *call, const void *request)
 {
-    struct master *master = service;
+    const Alluxio__Grpc__Meta__GetMasterInfoPOptions *wire = request;
     Alluxio__Grpc__Meta__GetMasterInfoPResponse reply =
         ALLUXIO__GRPC__META__GET_MASTER_INFO_PRESPONSE__INIT;
     Alluxio__Grpc__Meta__MasterInfo info = ALLUXIO__GRPC__META__MASTER_INFO__INIT;
@@ -96,14 +96,7 @@ static void get_master_info(void *service, struct rpc_call *call, struct rpc_byt
     char *raft[JOURNAL_MEMBERS_MAX];
     char leader[sizeof(master->host) + 8];
     struct journal_status status;
-    struct alx_error err;
-    const Alluxio__Grpc__Meta__GetMasterInfoPOptions *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__meta__get_master_info_poptions__descriptor, request, &err);
 
-    if (wire == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
     journal_status(master->journal, &status);
     if (WANTED(wire, LEADER_MASTER_ADDRESS)) {
         (void)snprintf(leader, sizeof(leader), "%s:%u", master->host, master->rpc_port);
@@ -150,19 +143,10 @@ static void run_config_report(struct call_job *job)
     Alluxio__Grpc__Meta__GetConfigReportPResponse reply =
         ALLUXIO__GRPC__META__GET_CONFIG_REPORT_PRESPONSE__INIT;
     struct alx_error err;
+    enum alx_code code =
+        conf_report(job->master, true, rpc_call_arena(job->call), &reply.report, &err);
 
-    if (conf_report(job->master, true, rpc_call_arena(job->call), &reply.report, &err) != ALX_OK) {
-        rpc_call_fail(job->call, &err);
-        return;
-    }
-    rpc_call_reply(job->call, &reply.base);
-}
-
-static void get_config_report(void *service, struct rpc_call *call, struct rpc_bytes request)
-{
-    call_job_start_for_all(service, call,
-                           &alluxio__grpc__meta__get_config_report_poptions__descriptor, request,
-                           run_config_report);
+    call_job_reply(job, code, &reply.base, &err);
 }
 
 /* --- Checkpoint --- */
@@ -180,12 +164,6 @@ static void run_checkpoint(struct call_job *job)
     }
     reply.masterhostname = job->master->host;
     call_job_finish(job, NULL, code, &reply.base, &err);
-}
-
-static void make_checkpoint(void *service, struct rpc_call *call, struct rpc_bytes request)
-{
-    call_job_start(service, call, "checkpoint",
-                   &alluxio__grpc__meta__checkpoint_poptions__descriptor, request, run_checkpoint);
 }
 
 /* --- Backups --- */
@@ -247,39 +225,25 @@ static void run_backup(struct call_job *job)
     reply_backup_status(job->call, &status);
 }
 
-static void start_backup(void *service, struct rpc_call *call, struct rpc_bytes request)
+static void get_backup_status(struct master *master, struct rpc_call *call, const void *request)
 {
-    call_job_start(service, call, "backup", &alluxio__grpc__meta__backup_prequest__descriptor,
-                   request, run_backup);
-}
-
-static void get_backup_status(void *service, struct rpc_call *call, struct rpc_bytes request)
-{
-    struct master *master = service;
+    const Alluxio__Grpc__Meta__BackupStatusPRequest *wire = request;
     struct backup_status status;
-    struct alx_error err;
-    const Alluxio__Grpc__Meta__BackupStatusPRequest *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__meta__backup_status_prequest__descriptor, request, &err);
 
-    if (wire == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
     backups_status(master->backups, text_or_empty(wire->backupid), false, &status);
     reply_backup_status(call, &status);
 }
 
 const struct rpc_method meta_client_methods[] = {
-    {.path = PATH("Backup"), .caller = RPC_CALLER_USER, .on_unary = start_backup},
-    {.path = PATH("GetBackupStatus"), .caller = RPC_CALLER_USER, .on_unary = get_backup_status},
-    {.path = PATH("GetConfigReport"),
-     .caller = RPC_CALLER_USER,
-     .flags = RPC_METHOD_LOWER_CASE,
-     .on_unary = get_config_report},
-    {.path = PATH("GetMasterInfo"),
-     .caller = RPC_CALLER_USER,
-     .flags = RPC_METHOD_LOWER_CASE,
-     .on_unary = get_master_info},
-    {.path = PATH("Checkpoint"), .caller = RPC_CALLER_USER, .on_unary = make_checkpoint},
+    {PATH("Backup"), RPC_CALLER_USER, 0,
+     IN_POOL("backup", alluxio__grpc__meta__backup_prequest, run_backup)},
+    {PATH("GetBackupStatus"), RPC_CALLER_USER, 0,
+     ON_LOOP(alluxio__grpc__meta__backup_status_prequest, get_backup_status)},
+    {PATH("GetConfigReport"), RPC_CALLER_USER, RPC_METHOD_LOWER_CASE,
+     IN_POOL(NULL, alluxio__grpc__meta__get_config_report_poptions, run_config_report)},
+    {PATH("GetMasterInfo"), RPC_CALLER_USER, RPC_METHOD_LOWER_CASE,
+     ON_LOOP(alluxio__grpc__meta__get_master_info_poptions, get_master_info)},
+    {PATH("Checkpoint"), RPC_CALLER_USER, 0,
+     IN_POOL("checkpoint", alluxio__grpc__meta__checkpoint_poptions, run_checkpoint)},
     {.path = NULL},
 };

@@ -18,7 +18,6 @@
 #define PATH(method) "/alluxio.grpc.meta.MetaMasterConfigurationService/" method
 
 #define HASH_BYTES CONF_UPDATES_HASH_BYTES
-#define SPACE_BYTES (PATH_BUFFER_BYTES + sizeof(PATH_CONF_SPACE))
 
 /* Grow a list of pointers to fit one more. If out of memory, return it unchanged. */
 static void *grow_list(struct arena *arena, void *list, size_t count, size_t *capacity)
@@ -175,23 +174,16 @@ static bool collect_paths(struct master *master, struct path_confs *all, char ou
 
 /* --- Reading --- */
 
-static void get_configuration(void *service, struct rpc_call *call, struct rpc_bytes request)
+static void get_configuration(struct master *master, struct rpc_call *call, const void *request)
 {
-    struct master *master = service;
+    const Alluxio__Grpc__Meta__GetConfigurationPOptions *wire = request;
     struct arena *arena = rpc_call_arena(call);
     struct properties properties = {.arena = arena};
     struct path_confs paths = {.arena = arena};
     char cluster_hash[HASH_BYTES], path_hash[HASH_BYTES];
     Alluxio__Grpc__Meta__GetConfigurationPResponse reply =
         ALLUXIO__GRPC__META__GET_CONFIGURATION_PRESPONSE__INIT;
-    struct alx_error err;
-    const Alluxio__Grpc__Meta__GetConfigurationPOptions *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__meta__get_configuration_poptions__descriptor, request, &err);
 
-    if (wire == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
     if (!wire->ignoreclusterconf) {
         properties.for_client = wire->rawvalue != 0;
         /* Clients assume that both are present. */
@@ -324,16 +316,6 @@ static enum alx_code key_change_finish(const struct key_change *change, enum alx
     return code;
 }
 
-static void finish_call(const struct call_job *job, enum alx_code code,
-                        const ProtobufCMessage *reply, const struct alx_error *err)
-{
-    if (code == ALX_OK) {
-        rpc_call_reply(job->call, reply);
-    } else {
-        rpc_call_fail(job->call, err);
-    }
-}
-
 /* Set the space to "pathconf:" plus the normalized @path. Fail the call and return false on
  * error. */
 static bool set_path_space(struct key_change *change, const char *path)
@@ -358,8 +340,6 @@ static bool set_path_space(struct key_change *change, const char *path)
 static void run_set_path(struct call_job *job)
 {
     const Alluxio__Grpc__Meta__SetPathConfigurationPRequest *wire = (const void *)job->request;
-    Alluxio__Grpc__Meta__SetPathConfigurationPResponse reply =
-        ALLUXIO__GRPC__META__SET_PATH_CONFIGURATION_PRESPONSE__INIT;
     struct key_change change = {.job = job, .command = "setPathConf"};
     struct alx_error err;
     enum alx_code code = call_job_check_caller(job, &err);
@@ -376,14 +356,12 @@ static void run_set_path(struct call_job *job)
             code = path_conf_check(key, value, &err);
         }
     }
-    finish_call(job, key_change_finish(&change, code, &err), &reply.base, &err);
+    call_job_reply(job, key_change_finish(&change, code, &err), NULL, &err);
 }
 
 static void run_remove_path(struct call_job *job)
 {
     const Alluxio__Grpc__Meta__RemovePathConfigurationPRequest *wire = (const void *)job->request;
-    Alluxio__Grpc__Meta__RemovePathConfigurationPResponse reply =
-        ALLUXIO__GRPC__META__REMOVE_PATH_CONFIGURATION_PRESPONSE__INIT;
     struct key_change change = {
         .job = job, .command = "removePathConf", .clear_space = wire->n_keys == 0};
     struct alx_error err;
@@ -398,7 +376,7 @@ static void run_remove_path(struct call_job *job)
     if (change.clear_space) {
         key_change_add(&change, NULL, NULL); /* all keys of the path */
     }
-    finish_call(job, key_change_finish(&change, code, &err), &reply.base, &err);
+    call_job_reply(job, key_change_finish(&change, code, &err), NULL, &err);
 }
 
 static enum alx_code check_updater(const struct call_job *job, struct alx_error *err)
@@ -471,51 +449,18 @@ static void run_update(struct call_job *job)
             log_key(&change, key, value, code);
         }
     }
-    finish_call(job, key_change_finish(&change, code, &err), &reply.base, &err);
-}
-
-static void set_path_configuration(void *service, struct rpc_call *call, struct rpc_bytes request)
-{
-    call_job_start_for_all(service, call,
-                           &alluxio__grpc__meta__set_path_configuration_prequest__descriptor,
-                           request, run_set_path);
-}
-
-static void remove_path_configuration(void *service, struct rpc_call *call,
-                                      struct rpc_bytes request)
-{
-    call_job_start_for_all(service, call,
-                           &alluxio__grpc__meta__remove_path_configuration_prequest__descriptor,
-                           request, run_remove_path);
-}
-
-static void update_configuration(void *service, struct rpc_call *call, struct rpc_bytes request)
-{
-    call_job_start_for_all(service, call,
-                           &alluxio__grpc__meta__update_configuration_prequest__descriptor, request,
-                           run_update);
+    call_job_reply(job, key_change_finish(&change, code, &err), &reply.base, &err);
 }
 
 const struct rpc_method meta_config_methods[] = {
-    {.path = PATH("GetConfiguration"),
-     .caller = RPC_CALLER_ANYONE,
-     .flags = RPC_METHOD_LOWER_CASE,
-     .on_unary = get_configuration},
-    {.path = PATH("GetConfigHash"),
-     .caller = RPC_CALLER_ANYONE,
-     .flags = RPC_METHOD_LOWER_CASE,
-     .on_unary = get_config_hash},
-    {.path = PATH("SetPathConfiguration"),
-     .caller = RPC_CALLER_USER,
-     .flags = RPC_METHOD_LOWER_CASE,
-     .on_unary = set_path_configuration},
-    {.path = PATH("RemovePathConfiguration"),
-     .caller = RPC_CALLER_USER,
-     .flags = RPC_METHOD_LOWER_CASE,
-     .on_unary = remove_path_configuration},
-    {.path = PATH("UpdateConfiguration"),
-     .caller = RPC_CALLER_USER,
-     .flags = RPC_METHOD_LOWER_CASE,
-     .on_unary = update_configuration},
+    {PATH("GetConfiguration"), RPC_CALLER_ANYONE, RPC_METHOD_LOWER_CASE,
+     ON_LOOP(alluxio__grpc__meta__get_configuration_poptions, get_configuration)},
+    {PATH("GetConfigHash"), RPC_CALLER_ANYONE, RPC_METHOD_LOWER_CASE, .on_unary = get_config_hash},
+    {PATH("SetPathConfiguration"), RPC_CALLER_USER, RPC_METHOD_LOWER_CASE,
+     IN_POOL(NULL, alluxio__grpc__meta__set_path_configuration_prequest, run_set_path)},
+    {PATH("RemovePathConfiguration"), RPC_CALLER_USER, RPC_METHOD_LOWER_CASE,
+     IN_POOL(NULL, alluxio__grpc__meta__remove_path_configuration_prequest, run_remove_path)},
+    {PATH("UpdateConfiguration"), RPC_CALLER_USER, RPC_METHOD_LOWER_CASE,
+     IN_POOL(NULL, alluxio__grpc__meta__update_configuration_prequest, run_update)},
     {.path = NULL},
 };

@@ -11,42 +11,23 @@
 
 #define PATH(method) "/alluxio.grpc.metric.MetricsMasterClientService/" method
 
-static void reply_empty(struct rpc_call *call)
+static void metrics_heartbeat(struct master *master, struct rpc_call *call, const void *request)
 {
-    rpc_call_reply_bytes(call, (struct rpc_bytes){.data = (const uint8_t *)"", .length_bytes = 0});
-}
+    const Alluxio__Grpc__Metric__MetricsHeartbeatPRequest *wire = request;
 
-static void metrics_heartbeat(void *service, struct rpc_call *call, struct rpc_bytes request)
-{
-    const struct master *master = service;
-    struct alx_error err;
-    const Alluxio__Grpc__Metric__MetricsHeartbeatPRequest *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__metric__metrics_heartbeat_prequest__descriptor, request, &err);
-
-    if (wire == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
     for (size_t i = 0; wire->options != NULL && i < wire->options->n_clientmetrics; i++) {
         const Alluxio__Grpc__Metric__ClientMetrics *client = wire->options->clientmetrics[i];
 
         clients_record(master->clock, rpc_call_user(call), rpc_call_peer(call), client);
         cluster_metrics_add("Client", client->metrics, client->n_metrics);
     }
-    reply_empty(call);
+    rpc_call_reply_empty(call);
 }
 
 static void run_clear(struct call_job *job)
 {
     cluster_metrics_clear();
-    call_job_log(job, &(struct call_action){.command = job->command});
-    reply_empty(job->call);
-}
-
-static void clear_metrics(void *service, struct rpc_call *call, struct rpc_bytes request)
-{
-    call_job_start(service, call, "clearMetrics",
-                   &alluxio__grpc__metric__clear_metrics_prequest__descriptor, request, run_clear);
+    call_job_finish(job, NULL, ALX_OK, NULL, NULL);
 }
 
 /* --- GetMetrics --- */
@@ -142,14 +123,10 @@ static void get_metrics(void *service, struct rpc_call *call, struct rpc_bytes r
 }
 
 const struct rpc_method metrics_methods[] = {
-    {.path = PATH("MetricsHeartbeat"),
-     .caller = RPC_CALLER_USER,
-     .flags = RPC_METHOD_LOWER_CASE,
-     .on_unary = metrics_heartbeat},
-    {.path = PATH("GetMetrics"), .caller = RPC_CALLER_USER, .on_unary = get_metrics},
-    {.path = PATH("ClearMetrics"),
-     .caller = RPC_CALLER_USER,
-     .flags = RPC_METHOD_LOWER_CASE,
-     .on_unary = clear_metrics},
+    {PATH("MetricsHeartbeat"), RPC_CALLER_USER, RPC_METHOD_LOWER_CASE,
+     ON_LOOP(alluxio__grpc__metric__metrics_heartbeat_prequest, metrics_heartbeat)},
+    {PATH("GetMetrics"), RPC_CALLER_USER, 0, .on_unary = get_metrics},
+    {PATH("ClearMetrics"), RPC_CALLER_USER, RPC_METHOD_LOWER_CASE,
+     IN_POOL("clearMetrics", alluxio__grpc__metric__clear_metrics_prequest, run_clear)},
     {.path = NULL},
 };

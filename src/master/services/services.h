@@ -12,5 +12,7 @@ extern const struct rpc_method meta_client_methods[];  /* MetaMasterClientServic
 extern const struct rpc_method metrics_methods[];      /* MetricsMasterClientService */
 extern const struct rpc_method journal_methods[];      /* JournalMasterClientService */
 extern const struct rpc_method control_methods[];      /* MasterControl */
+extern const struct rpc_method job_methods[];          /* JobService */
+extern const struct rpc_method job_master_methods[];   /* JobMasterClientService */
 
 #endif

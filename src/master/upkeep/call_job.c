@@ -54,37 +54,39 @@ void call_job_finish(const struct call_job *job, const char *subject, enum alx_c
 {
     call_job_log(job,
                  &(struct call_action){.command = job->command, .subject = subject, .code = code});
-    if (code == ALX_OK) {
-        rpc_call_reply(job->call, reply);
-    } else {
+    call_job_reply(job, code, reply, err);
+}
+
+void call_job_reply(const struct call_job *job, enum alx_code code, const ProtobufCMessage *reply,
+                    const struct alx_error *err)
+{
+    if (code != ALX_OK) {
         rpc_call_fail(job->call, err);
+    } else if (reply == NULL) {
+        rpc_call_reply_empty(job->call);
+    } else {
+        rpc_call_reply(job->call, reply);
     }
 }
 
-static void run_for_all(struct pool_job *pool_job)
+static void run_job(struct pool_job *pool_job)
 {
     struct call_job *job = container_of(pool_job, struct call_job, job);
-
-    job->run(job);
-}
-
-static void run_for_superusers(struct pool_job *pool_job)
-{
-    struct call_job *job = container_of(pool_job, struct call_job, job);
+    const struct call_method *method = rpc_call_method_data(job->call);
     struct alx_error err;
 
-    if (call_job_check_caller(job, &err) != ALX_OK) {
+    if (job->command != NULL && call_job_check_caller(job, &err) != ALX_OK) {
         call_job_log(job, &(struct call_action){.command = job->command, .code = err.code});
         rpc_call_fail(job->call, &err);
         return;
     }
-    job->run(job);
+    method->run(job);
 }
 
-static void start_job(struct master *master, struct rpc_call *call, const char *command,
-                      const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
-                      void (*run)(struct call_job *job), void (*run_checked)(struct pool_job *job))
+void call_job_start(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
+    const struct call_method *method = rpc_call_method_data(call);
+    struct master *master = service;
     struct call_job *job = arena_alloc(rpc_call_arena(call), sizeof(*job));
     struct alx_error err;
 
@@ -94,27 +96,25 @@ static void start_job(struct master *master, struct rpc_call *call, const char *
     }
     *job = (struct call_job){.master = master,
                              .call = call,
-                             .command = command,
-                             .run = run,
-                             .job = {.run = run_checked},
+                             .command = method->command,
+                             .job = {.run = run_job},
                              .start_ns = clock_mono_ns(master->clock),
                              .audited = audit_is_on(master->audit)};
-    job->request = rpc_call_unpack(call, type, request, &err);
+    job->request = rpc_call_unpack(call, method->request, request, &err);
     if (job->request == NULL || pool_submit(master->lists, &job->job, &err) != ALX_OK) {
         rpc_call_fail(call, &err);
     }
 }
 
-void call_job_start(struct master *master, struct rpc_call *call, const char *command,
-                    const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
-                    void (*run)(struct call_job *job))
+void call_serve(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
-    start_job(master, call, command, type, request, run, run_for_superusers);
-}
+    const struct call_method *method = rpc_call_method_data(call);
+    struct alx_error err;
+    const ProtobufCMessage *message = rpc_call_unpack(call, method->request, request, &err);
 
-void call_job_start_for_all(struct master *master, struct rpc_call *call,
-                            const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
-                            void (*run)(struct call_job *job))
-{
-    start_job(master, call, NULL, type, request, run, run_for_all);
+    if (message == NULL) {
+        rpc_call_fail(call, &err);
+    } else {
+        method->serve(service, call, message);
+    }
 }
