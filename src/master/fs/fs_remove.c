@@ -16,7 +16,7 @@
 #include "common/base/messages.h"
 #include "common/base/times.h"
 #include "master/fs/fs_delegate.h"
-#include "master/fs/fs_jobs.h"
+#include "master/jobs/jobs.h"
 #include "master/metastore/id_stack.h"
 #include "master/metastore/inode_version.h"
 #include "master/persist/persist.h"

@@ -1,7 +1,7 @@
-/* Shared by the job services: JobService and Alluxio's file system master (fs_jobs.c), and
- * Alluxio's job master (fs_job_master.c). */
-#ifndef ALX_MASTER_FS_JOBS_H
-#define ALX_MASTER_FS_JOBS_H
+/* Shared by the job services: JobService and Alluxio's file system master (job_service.c), and
+ * Alluxio's job master (job_master_service.c). */
+#ifndef ALX_MASTER_JOB_SERVICE_H
+#define ALX_MASTER_JOB_SERVICE_H
 
 #include "master/fs/fs_call.h"
 #include "master/jobs/jobs.h"

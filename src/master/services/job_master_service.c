@@ -8,10 +8,10 @@
 #include "alluxio/job_master.pb-c.h"
 #include "common/base/messages.h"
 #include "common/rpc/server/java_job.h"
-#include "master/fs/fs_jobs.h"
 #include "master/fs/fs_service.h"
 #include "master/jobs/load_walk.h"
 #include "master/namespace/memory_read.h"
+#include "master/services/job_service.h"
 #include "master/services/services.h"
 
 #define LISTED_MAX 10u   /* jobs per category in a summary, as clients expect */

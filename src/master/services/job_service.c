@@ -4,10 +4,10 @@
 
 #include "alluxd/jobs.pb-c.h"
 #include "common/base/messages.h"
-#include "master/fs/fs_jobs.h"
 #include "master/fs/fs_service.h"
 #include "master/jobs/load_report.h"
 #include "master/namespace/memory_read.h"
+#include "master/services/job_service.h"
 #include "master/services/services.h"
 
 /* --- Submit --- */
