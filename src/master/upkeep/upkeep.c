@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/assert.h"
 #include "common/base/cond.h"
 #include "common/base/log.h"
 #include "common/conf/conf.h"
@@ -55,19 +56,21 @@ enum chore_kind {
     CHORES,
 };
 
+/* The part of a task that runs in upkeep->waiting. */
+struct blocking {
+    struct pool_job job;
+    struct upkeep *upkeep;
+    _Atomic bool running;
+};
+
 struct upkeep {
     struct master *master;
     pthread_t thread;
     pthread_mutex_t lock;
     pthread_cond_t changed;
-    bool stopping; /* under the lock */
-    _Atomic bool stop;
+    _Atomic bool stop;    /* set under the lock */
     struct pool *waiting; /* for tasks that block on UFSs, other masters or the metastore */
-    struct pool_job ttl_job, root_job, clean_job, priorities_job, lost_job, moves_job, wanted_job,
-        leaving_job, hurry_job, roster_job, abandoned_job;
-    _Atomic bool ttl_running, root_running, clean_running, priorities_running, lost_running,
-        moves_running, wanted_running, leaving_running, hurry_running, roster_running,
-        abandoned_running;
+    struct blocking blocking[CHORES];
     struct abandoned abandoned;
     struct lost_files lost_files;
     uint64_t lost_epoch; /* see check_after_registration() */
@@ -156,14 +159,6 @@ static void check_integrity(struct upkeep *upkeep)
     }
 }
 
-static void run_ttl(struct pool_job *job)
-{
-    struct upkeep *upkeep = container_of(job, struct upkeep, ttl_job);
-
-    ttl_check(upkeep->master, &upkeep->stop);
-    atomic_store(&upkeep->ttl_running, false);
-}
-
 /* Check that the root UFS is writable. Asynchronous writes succeed regardless, so writers never
  * notice. */
 static void check_root_writable(struct upkeep *upkeep, const struct ufs_mount *mount,
@@ -191,9 +186,8 @@ static void check_root_writable(struct upkeep *upkeep, const struct ufs_mount *m
     }
 }
 
-static void run_root_ufs(struct pool_job *job)
+static void run_root_ufs(struct upkeep *upkeep)
 {
-    struct upkeep *upkeep = container_of(job, struct upkeep, root_job);
     int64_t total = -1, used = -1;
     struct ufs_mount *mount;
     struct alx_error err;
@@ -209,7 +203,6 @@ static void run_root_ufs(struct pool_job *job)
         ufs_mount_unref(mount);
     }
     master_metrics_set_root_ufs(total, used);
-    atomic_store(&upkeep->root_running, false);
 }
 
 static void clean_up(struct upkeep *upkeep, int64_t mount_id)
@@ -230,9 +223,8 @@ static void clean_up(struct upkeep *upkeep, int64_t mount_id)
     ufs_mount_unref(mount);
 }
 
-static void run_clean_up(struct pool_job *job)
+static void run_clean_up(struct upkeep *upkeep)
 {
-    struct upkeep *upkeep = container_of(job, struct upkeep, clean_job);
     struct mount_view mount;
     bool found = conf_bool(upkeep->master->conf, CONF_ALLUXIO_UNDERFS_CLEANUP_ENABLED);
 
@@ -244,15 +236,6 @@ static void run_clean_up(struct pool_job *job)
             clean_up(upkeep, mount.id);
         }
     }
-    atomic_store(&upkeep->clean_running, false);
-}
-
-static void run_priorities(struct pool_job *job)
-{
-    struct upkeep *upkeep = container_of(job, struct upkeep, priorities_job);
-
-    members_follow_priorities(upkeep->master);
-    atomic_store(&upkeep->priorities_running, false);
 }
 
 /* The mark callback of struct lost_files: journal the state change. */
@@ -283,84 +266,78 @@ static bool mark_files(void *context, Alluxd__Journal__SetAttributes *set)
     return !atomic_load(&upkeep->stop);
 }
 
-static void run_lost_files(struct pool_job *job)
+static void run_blocking(struct pool_job *job)
 {
-    struct upkeep *upkeep = container_of(job, struct upkeep, lost_job);
+    struct blocking *blocking = container_of(job, struct blocking, job);
+    struct upkeep *upkeep = blocking->upkeep;
+    struct master *master = upkeep->master;
 
-    lost_files_check(&upkeep->lost_files);
-    atomic_store(&upkeep->lost_running, false);
+    switch (blocking - upkeep->blocking) {
+    case CHORE_OVERRIDES:
+        conf_overrides_notify_workers(master);
+        break;
+    case CHORE_LOST_FILES:
+        lost_files_check(&upkeep->lost_files);
+        break;
+    case CHORE_ROSTER:
+        roster_save(&upkeep->roster, master->blocks);
+        break;
+    case CHORE_REPLICATION:
+        replicas_make(master, REPLICAS_WANTED, &upkeep->stop);
+        replicas_move_pinned(master, &upkeep->stop);
+        break;
+    case CHORE_LEAVING:
+        replicas_make(master, REPLICAS_LEAVING, &upkeep->stop);
+        break;
+    case CHORE_TTL:
+        ttl_check(master, &upkeep->stop);
+        break;
+    case CHORE_ROOT_UFS:
+        run_root_ufs(upkeep);
+        break;
+    case CHORE_CLEAN_UP:
+        run_clean_up(upkeep);
+        break;
+    case CHORE_PRIORITIES:
+        members_follow_priorities(master);
+        break;
+    case CHORE_MOVES:
+        fs_moves_finish(master->moves);
+        break;
+    case CHORE_ABANDONED:
+        abandoned_check(&upkeep->abandoned, master, &upkeep->stop);
+        break;
+    default:
+        ALX_ASSERT(!"a task without a blocking part");
+    }
+    atomic_store(&blocking->running, false);
 }
 
-static void run_abandoned(struct pool_job *job)
+/* Submit the blocking part of a task, unless its previous run has not finished. */
+static void submit_blocking(struct upkeep *upkeep, enum chore_kind kind)
 {
-    struct upkeep *upkeep = container_of(job, struct upkeep, abandoned_job);
-
-    abandoned_check(&upkeep->abandoned, upkeep->master, &upkeep->stop);
-    atomic_store(&upkeep->abandoned_running, false);
-}
-
-static void run_roster(struct pool_job *job)
-{
-    struct upkeep *upkeep = container_of(job, struct upkeep, roster_job);
-
-    roster_save(&upkeep->roster, upkeep->master->blocks);
-    atomic_store(&upkeep->roster_running, false);
-}
-
-static void run_wanted(struct pool_job *job)
-{
-    struct upkeep *upkeep = container_of(job, struct upkeep, wanted_job);
-
-    replicas_make(upkeep->master, REPLICAS_WANTED, &upkeep->stop);
-    replicas_move_pinned(upkeep->master, &upkeep->stop);
-    atomic_store(&upkeep->wanted_running, false);
-}
-
-static void run_leaving(struct pool_job *job)
-{
-    struct upkeep *upkeep = container_of(job, struct upkeep, leaving_job);
-
-    replicas_make(upkeep->master, REPLICAS_LEAVING, &upkeep->stop);
-    atomic_store(&upkeep->leaving_running, false);
-}
-
-static void run_moves(struct pool_job *job)
-{
-    struct upkeep *upkeep = container_of(job, struct upkeep, moves_job);
-
-    fs_moves_finish(upkeep->master->moves);
-    atomic_store(&upkeep->moves_running, false);
-}
-
-static void run_hurry(struct pool_job *job)
-{
-    struct upkeep *upkeep = container_of(job, struct upkeep, hurry_job);
-
-    conf_overrides_notify_workers(upkeep->master);
-    atomic_store(&upkeep->hurry_running, false);
-}
-
-/* Submit a blocking task, unless its previous run has not finished. */
-static void submit_blocking(struct upkeep *upkeep, struct pool_job *job, _Atomic bool *running)
-{
+    struct blocking *blocking = &upkeep->blocking[kind];
     struct alx_error err;
 
-    if (atomic_exchange(running, true)) {
+    if (atomic_exchange(&blocking->running, true)) {
         return;
     }
-    if (pool_submit(upkeep->waiting, job, &err) != ALX_OK) {
-        atomic_store(running, false);
+    blocking->job.run = run_blocking;
+    blocking->upkeep = upkeep;
+    if (pool_submit(upkeep->waiting, &blocking->job, &err) != ALX_OK) {
+        atomic_store(&blocking->running, false);
     }
 }
 
 static void hurry_workers(struct upkeep *upkeep)
 {
-    if (upkeep->hurried_number == upkeep->conf_number || atomic_load(&upkeep->hurry_running)) {
+    if (upkeep->hurried_number == upkeep->conf_number ||
+        atomic_load(&upkeep->blocking[CHORE_OVERRIDES].running)) {
         return;
     }
     upkeep->hurried_number = upkeep->conf_number;
     if (journal_phase(upkeep->master->journal) == JOURNAL_LEADER) {
-        submit_blocking(upkeep, &upkeep->hurry_job, &upkeep->hurry_running);
+        submit_blocking(upkeep, CHORE_OVERRIDES);
     }
 }
 
@@ -371,9 +348,9 @@ static void check_after_registration(struct upkeep *upkeep)
     struct block_master *blocks = upkeep->master->blocks;
     uint64_t epoch = 2 * block_master_registrations(blocks) + (block_master_losses(blocks) != 0);
 
-    if (epoch != upkeep->lost_epoch && !atomic_load(&upkeep->lost_running)) {
+    if (epoch != upkeep->lost_epoch && !atomic_load(&upkeep->blocking[CHORE_LOST_FILES].running)) {
         upkeep->lost_epoch = epoch;
-        submit_blocking(upkeep, &upkeep->lost_job, &upkeep->lost_running);
+        submit_blocking(upkeep, CHORE_LOST_FILES);
     }
 }
 
@@ -395,47 +372,26 @@ static void run_chore(struct upkeep *upkeep, enum chore_kind kind)
     case CHORE_HANDLES:
         ufs_mounts_reap(master->mounts);
         break;
-    case CHORE_LOST_FILES:
-        submit_blocking(upkeep, &upkeep->lost_job, &upkeep->lost_running);
-        break;
     case CHORE_REGISTRATIONS:
         check_after_registration(upkeep);
         break;
-    case CHORE_ROSTER:
-        submit_blocking(upkeep, &upkeep->roster_job, &upkeep->roster_running);
-        break;
     case CHORE_REPLICATION:
         check_surplus(upkeep);
-        submit_blocking(upkeep, &upkeep->wanted_job, &upkeep->wanted_running);
+        submit_blocking(upkeep, kind);
         break;
     case CHORE_LEAVING:
         if (block_master_any_leaving(master->blocks)) {
-            submit_blocking(upkeep, &upkeep->leaving_job, &upkeep->leaving_running);
+            submit_blocking(upkeep, kind);
         }
         break;
     case CHORE_INTEGRITY:
         check_integrity(upkeep);
         break;
-    case CHORE_TTL:
-        submit_blocking(upkeep, &upkeep->ttl_job, &upkeep->ttl_running);
-        break;
-    case CHORE_ROOT_UFS:
-        submit_blocking(upkeep, &upkeep->root_job, &upkeep->root_running);
-        break;
-    case CHORE_CLEAN_UP:
-        submit_blocking(upkeep, &upkeep->clean_job, &upkeep->clean_running);
-        break;
     case CHORE_SILENCE:
         ufs_mounts_fail_overdue(master->mounts);
         break;
-    case CHORE_PRIORITIES:
-        submit_blocking(upkeep, &upkeep->priorities_job, &upkeep->priorities_running);
-        break;
     case CHORE_BACKUP:
         backups_daily(master->backups);
-        break;
-    case CHORE_MOVES:
-        submit_blocking(upkeep, &upkeep->moves_job, &upkeep->moves_running);
         break;
     case CHORE_SYNC_POINTS:
         active_sync_check(master->active_sync);
@@ -443,11 +399,8 @@ static void run_chore(struct upkeep *upkeep, enum chore_kind kind)
     case CHORE_COVERS: /* most clients never trigger a metadata sync */
         ufs_sync_covers(master->sync);
         break;
-    case CHORE_ABANDONED:
-        submit_blocking(upkeep, &upkeep->abandoned_job, &upkeep->abandoned_running);
-        break;
-    case CHORES:
-        break;
+    default: /* all of it may block */
+        submit_blocking(upkeep, kind);
     }
 }
 
@@ -535,14 +488,13 @@ static void run_due(struct upkeep *upkeep)
 static bool wait_tick(struct upkeep *upkeep)
 {
     uint64_t deadline_ns = cond_deadline_ns(TICK_MS);
-    bool go_on;
 
     pthread_mutex_lock(&upkeep->lock);
-    while (!upkeep->stopping && cond_wait_until(&upkeep->changed, &upkeep->lock, deadline_ns)) {
+    while (!atomic_load(&upkeep->stop) &&
+           cond_wait_until(&upkeep->changed, &upkeep->lock, deadline_ns)) {
     }
-    go_on = !upkeep->stopping;
     pthread_mutex_unlock(&upkeep->lock);
-    return go_on;
+    return !atomic_load(&upkeep->stop);
 }
 
 static void *run_upkeep(void *context)
@@ -582,17 +534,6 @@ enum alx_code upkeep_start(struct master *master, struct upkeep **out_upkeep, st
     }
     upkeep->master = master;
     upkeep->keys_version = UINT64_MAX;
-    upkeep->ttl_job.run = run_ttl;
-    upkeep->wanted_job.run = run_wanted;
-    upkeep->leaving_job.run = run_leaving;
-    upkeep->root_job.run = run_root_ufs;
-    upkeep->clean_job.run = run_clean_up;
-    upkeep->priorities_job.run = run_priorities;
-    upkeep->lost_job.run = run_lost_files;
-    upkeep->moves_job.run = run_moves;
-    upkeep->hurry_job.run = run_hurry;
-    upkeep->roster_job.run = run_roster;
-    upkeep->abandoned_job.run = run_abandoned;
     roster_init(&upkeep->roster, master->conf, master->blocks);
     upkeep->lost_files = (struct lost_files){
         .ns = master->ns, .blocks = master->blocks, .mark = mark_files, .context = upkeep};
@@ -619,9 +560,8 @@ void upkeep_stop(struct upkeep *upkeep)
     if (upkeep == NULL) {
         return;
     }
-    atomic_store(&upkeep->stop, true);
     pthread_mutex_lock(&upkeep->lock);
-    upkeep->stopping = true;
+    atomic_store(&upkeep->stop, true);
     pthread_cond_broadcast(&upkeep->changed);
     pthread_mutex_unlock(&upkeep->lock);
     (void)pthread_join(upkeep->thread, NULL);
