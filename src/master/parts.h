@@ -76,4 +76,23 @@ struct master {
     _Atomic uint64_t block_size_bytes; /* for files loaded from a UFS */
 };
 
+/* --- Common journal commands --- */
+
+/* The SetKeys change for one shared key. It must not move, and borrows the strings. */
+struct one_key {
+    Alluxd__Journal__SetKeys set;
+    Alluxd__Journal__KeyValue key, *keys;
+};
+/* Fill @change and return its message. A NULL @value removes the key, and a NULL @key the whole
+ * space. */
+Alluxd__Journal__SetKeys *one_key_init(struct one_key *change, const char *space, const char *key,
+                                       const char *value);
+
+/* journal_change() for such a key, and for the attributes of inodes. */
+ALX_MUST_USE enum alx_code master_set_key(struct master *master, const char *space, const char *key,
+                                          const char *value, struct alx_error *err);
+ALX_MUST_USE enum alx_code master_set_attributes(struct master *master,
+                                                 Alluxd__Journal__SetAttributes *set,
+                                                 struct alx_error *err);
+
 #endif

@@ -826,18 +826,11 @@ void fs_set_times(struct fs_call *call)
 {
     const Alluxd__Posix__SetTimesPRequest *request = call->request;
     struct setting *setting = setting_new(call, request->path);
-    Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common = message_new(
-        call->arena, &alluxio__grpc__file__file_system_master_common_poptions__descriptor);
 
     if (setting == NULL) {
         return;
     }
-    if (common == NULL) {
-        fs_fail_memory(call);
-        return;
-    }
-    common->operationid = request->operation_id;
-    setting->common = common;
+    setting->common = fs_common_of(call, request->operation_id);
     setting->change.has_modification_ms = request->has_modification_time_ms;
     setting->change.modification_ms = request->modification_time_ms;
     setting->change.has_modification_rest_ns = request->has_modification_time_rest_ns;

@@ -612,6 +612,14 @@ void fs_lock_paths(struct fs_call *call, const char *path, const char *other, fs
 
 /* --- Changes --- */
 
+const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *
+fs_common_of(struct fs_call *call, Alluxio__Grpc__File__FsOpPId *operation)
+{
+    alluxio__grpc__file__file_system_master_common_poptions__init(&call->common);
+    call->common.operationid = operation;
+    return &call->common;
+}
+
 Alluxd__Journal__Command
 fs_command(const struct fs_call *call, Alluxd__Journal__Command__ChangeCase change,
            const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common)
@@ -643,14 +651,13 @@ enum alx_code fs_note_begun(struct fs_call *call,
     Alluxd__Journal__Command command =
         fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_BEGIN, common);
     Alluxd__Journal__Begin begin = ALLUXD__JOURNAL__BEGIN__INIT;
-    struct namespace_result ignored; /* a retry journals it again */
 
     if (!command.has_operation_low) {
         return ALX_OK;
     }
     command.operation_low = ~command.operation_low;
     command.begin = &begin;
-    return journal_change(call->master->journal, &command, &ignored, &call->err);
+    return journal_change(call->master->journal, &command, NULL, &call->err);
 }
 
 bool fs_begun_before(const struct fs_call *call,

@@ -103,6 +103,7 @@ struct fs_call {
     struct metastore_misses misses; /* what to fetch before restarting the handler */
     struct sync_request sync;
     struct proposal proposal;
+    Alluxio__Grpc__File__FileSystemMasterCommonPOptions common; /* fs_common_of() */
 };
 
 /* Begin a call of a method whose data is a struct fs_method. @service is the struct master. */
@@ -194,6 +195,11 @@ void fs_when_all_acked(struct fs_call *call, fs_step_fn next);
  * the call was consumed. @undo (may be NULL) then ran first if the change was certainly not made.
  * @undo must not touch call->err. */
 bool fs_change(struct fs_call *call, const Alluxd__Journal__Command *command, fs_step_fn undo);
+
+/* Return common options that have only the id @operation (may be NULL), for requests that carry
+ * none. They live in the call. */
+const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *
+fs_common_of(struct fs_call *call, Alluxio__Grpc__File__FsOpPId *operation);
 
 /* A command with time and the operation id of the request (may be NULL). */
 Alluxd__Journal__Command

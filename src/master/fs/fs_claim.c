@@ -58,13 +58,10 @@ static enum alx_code check_request(struct fs_call *call)
 static void propose_claim(struct fs_call *call)
 {
     const Alluxd__Posix__ClaimFilePRequest *request = call->request;
-    Alluxio__Grpc__File__FileSystemMasterCommonPOptions common =
-        ALLUXIO__GRPC__FILE__FILE_SYSTEM_MASTER_COMMON_POPTIONS__INIT;
+    Alluxd__Journal__Command command = fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_CLAIM_FILE,
+                                                  fs_common_of(call, request->operation_id));
     Alluxd__Journal__ClaimFile claim = ALLUXD__JOURNAL__CLAIM_FILE__INIT;
-    Alluxd__Journal__Command command;
 
-    common.operationid = request->operation_id;
-    command = fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_CLAIM_FILE, &common);
     claim.has_file_id = claim.has_staging_id = 1;
     claim.file_id = (uint64_t)request->file_id;
     claim.staging_id = (uint64_t)request->staging_id;

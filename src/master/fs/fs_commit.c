@@ -127,42 +127,30 @@ void fs_locate_blocks(struct fs_call *call, struct fs_blocks blocks, fs_step_fn 
     }
 }
 
-void fs_times_of_commit(const Alluxd__Posix__CommitFilePRequest *commit, int64_t now_ms,
-                        struct fs_times *out)
+void fs_fill_commit(const struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit,
+                    int64_t now_ms, Alluxd__Journal__CompleteFile *out)
 {
-    *out = (struct fs_times){.modification_ms = now_ms};
+    bool later = commit->async_persist && !fs_is_blacklisted(call);
+
+    alluxd__journal__complete_file__init(out);
+    out->has_file_id = out->has_length_bytes = 1;
+    out->file_id = (uint64_t)commit->file_id;
+    out->length_bytes = (uint64_t)commit->length;
+    out->has_modification_ms = out->has_modification_rest_ns = 1;
+    out->modification_ms = now_ms;
     if (commit->has_modification_time_ms) {
         out->modification_ms = commit->modification_time_ms;
         out->modification_rest_ns = commit->modification_time_rest_ns % TIMES_MS_NS;
     }
+    out->has_access_ms = out->has_access_rest_ns = 1;
     out->access_ms = out->modification_ms;
     out->access_rest_ns = out->modification_rest_ns;
     if (commit->has_access_time_ms) {
         out->access_ms = commit->access_time_ms;
         out->access_rest_ns = commit->access_time_rest_ns % TIMES_MS_NS;
     }
-    out->change_ms = commit->times_set ? now_ms : out->modification_ms;
-}
-
-void fs_fill_commit(const struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit,
-                    int64_t now_ms, Alluxd__Journal__CompleteFile *out)
-{
-    bool later = commit->async_persist && !fs_is_blacklisted(call);
-    struct fs_times times;
-
-    alluxd__journal__complete_file__init(out);
-    out->has_file_id = out->has_length_bytes = 1;
-    out->file_id = (uint64_t)commit->file_id;
-    out->length_bytes = (uint64_t)commit->length;
-    fs_times_of_commit(commit, now_ms, &times);
-    out->has_modification_ms = out->has_modification_rest_ns = 1;
-    out->modification_ms = times.modification_ms;
-    out->modification_rest_ns = times.modification_rest_ns;
-    out->has_access_ms = out->has_access_rest_ns = 1;
-    out->access_ms = times.access_ms;
-    out->access_rest_ns = times.access_rest_ns;
     out->has_change_ms = 1;
-    out->change_ms = times.change_ms;
+    out->change_ms = commit->times_set ? now_ms : out->modification_ms;
     out->has_unsent = out->unsent = commit->unsent;
     if (later || commit->unsent) {
         out->has_persistence = 1;
@@ -176,13 +164,11 @@ void fs_fill_commit(const struct fs_call *call, const Alluxd__Posix__CommitFileP
 static void propose_commit(struct fs_call *call)
 {
     const Alluxd__Posix__CommitFilePRequest *request = call->request;
-    Alluxio__Grpc__File__FileSystemMasterCommonPOptions common =
-        ALLUXIO__GRPC__FILE__FILE_SYSTEM_MASTER_COMMON_POPTIONS__INIT;
+    Alluxd__Journal__Command command =
+        fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_COMPLETE_FILE,
+                   fs_common_of(call, request->operation_id));
     Alluxd__Journal__CompleteFile change;
 
-    common.operationid = request->operation_id;
-    Alluxd__Journal__Command command =
-        fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_COMPLETE_FILE, &common);
     fs_fill_commit(call, request, command.wall_ms, &change);
     command.complete_file = &change;
     fs_propose(call, &command, file_committed);

@@ -185,20 +185,20 @@ static void inherit_acl(struct create *create, Alluxd__Journal__OptionalAttrs *o
 }
 
 /* Copy the length and times of a file that the client has created and completed. */
-static void copy_commit(const Alluxd__Posix__CommitFilePRequest *commit, int64_t now_ms,
+static void copy_commit(const struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit,
                         Alluxd__Journal__NewInode *inode)
 {
-    struct fs_times times;
+    Alluxd__Journal__CompleteFile complete;
 
-    fs_times_of_commit(commit, now_ms, &times);
+    fs_fill_commit(call, commit, clock_wall_ms(call->master->clock), &complete);
     inode->has_modification_ms = inode->has_modification_rest_ns = 1;
-    inode->modification_ms = times.modification_ms;
-    inode->modification_rest_ns = times.modification_rest_ns;
+    inode->modification_ms = complete.modification_ms;
+    inode->modification_rest_ns = complete.modification_rest_ns;
     inode->has_access_ms = inode->has_access_rest_ns = 1;
-    inode->access_ms = times.access_ms;
-    inode->access_rest_ns = times.access_rest_ns;
+    inode->access_ms = complete.access_ms;
+    inode->access_rest_ns = complete.access_rest_ns;
     inode->has_change_ms = 1;
-    inode->change_ms = times.change_ms;
+    inode->change_ms = complete.change_ms;
     inode->has_completed = inode->completed = 1;
     inode->has_length_bytes = 1;
     inode->length_bytes = (uint64_t)commit->length;
@@ -239,7 +239,7 @@ static Alluxd__Journal__NewInode *new_inode(struct fs_call *call, struct create 
             create->made->creation_time_ms;
     }
     if (last && create->made != NULL && create->made->commit != NULL) {
-        copy_commit(create->made->commit, clock_wall_ms(call->master->clock), inode);
+        copy_commit(call, create->made->commit, inode);
     }
     inode->has_completed = inode->completed |= last && create->link != NULL;
     inode->has_persistence = 1;

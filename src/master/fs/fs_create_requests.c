@@ -339,19 +339,12 @@ void fs_make_directory(struct fs_call *call)
 void fs_make_link(struct fs_call *call)
 {
     const Alluxd__Posix__MakeLinkPRequest *request = call->request;
-    Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common = message_new(
-        call->arena, &alluxio__grpc__file__file_system_master_common_poptions__descriptor);
-    struct create *create = common == NULL ? NULL : create_new(call, request->path);
+    struct create *create = create_new(call, request->path);
 
-    if (common == NULL) {
-        fs_fail_memory(call);
-        return;
-    }
     if (create == NULL) {
         return;
     }
-    common->operationid = request->operation_id;
-    create->common = common;
+    create->common = fs_common_of(call, request->operation_id);
     create->link = text_or_empty(request->target);
     create->owner = request->owner;
     create->group = request->group;

@@ -76,8 +76,6 @@ void fs_get_new_block_id(struct fs_call *call)
 void fs_add_block(struct fs_call *call)
 {
     const Alluxd__Posix__AddBlockPRequest *request = call->request;
-    Alluxio__Grpc__File__FileSystemMasterCommonPOptions common =
-        ALLUXIO__GRPC__FILE__FILE_SYSTEM_MASTER_COMMON_POPTIONS__INIT;
     struct namespace_lookup found;
     char path[PATH_BUFFER_BYTES];
 
@@ -96,8 +94,7 @@ void fs_add_block(struct fs_call *call)
     } else if (code != ALX_OK) {
         fs_fail(call);
     } else {
-        common.operationid = request->operation_id;
-        propose_block(call, (uint64_t)request->file_id, &common);
+        propose_block(call, (uint64_t)request->file_id, fs_common_of(call, request->operation_id));
     }
 }
 
@@ -450,8 +447,6 @@ static enum alx_code free_children(struct fs_call *call, struct freeing *freeing
 
 static enum alx_code unpin(struct fs_call *call, struct freeing *freeing)
 {
-    Alluxd__Journal__Command command =
-        fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_ATTRIBUTES, NULL);
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
     enum alx_code code = ALX_OK;
 
@@ -460,8 +455,7 @@ static enum alx_code unpin(struct fs_call *call, struct freeing *freeing)
         set.ids = freeing->unpin.ids + at;
         set.has_pinned = 1;
         set.pinned = 0;
-        command.set_attributes = &set;
-        code = journal_change(call->master->journal, &command, &call->result, &call->err);
+        code = master_set_attributes(call->master, &set, &call->err);
     }
     return code;
 }

@@ -860,8 +860,8 @@ void fs_update_ufs_mode(struct fs_call *call)
     const Alluxio__Grpc__File__UpdateUfsModePRequest *request = call->request;
     Alluxd__Journal__Command command =
         fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_KEYS, NULL);
-    Alluxd__Journal__SetKeys keys = ALLUXD__JOURNAL__SET_KEYS__INIT;
-    Alluxd__Journal__KeyValue key = ALLUXD__JOURNAL__KEY_VALUE__INIT, *all[] = {&key};
+    struct one_key key;
+    const char *mode = NULL;
     char uri[PATH_BUFFER_BYTES];
 
     call->subject = request->ufspath;
@@ -877,18 +877,12 @@ void fs_update_ufs_mode(struct fs_call *call)
         fs_fail(call);
         return;
     }
-    key.space = (char *)UFS_MODE_SPACE;
-    key.key = uri;
     if (request->options != NULL && request->options->has_ufsmode) {
-        key.value =
-            (char *)(request->options->ufsmode == ALLUXIO__GRPC__FILE__UFS_PMODE__NO_ACCESS
-                         ? "NO_ACCESS"
-                     : request->options->ufsmode == ALLUXIO__GRPC__FILE__UFS_PMODE__READ_ONLY
-                         ? "READ_ONLY"
-                         : NULL);
+        mode = request->options->ufsmode == ALLUXIO__GRPC__FILE__UFS_PMODE__NO_ACCESS ? "NO_ACCESS"
+               : request->options->ufsmode == ALLUXIO__GRPC__FILE__UFS_PMODE__READ_ONLY
+                   ? "READ_ONLY"
+                   : NULL;
     }
-    keys.n_keys = 1;
-    keys.keys = all;
-    command.set_keys = &keys;
+    command.set_keys = one_key_init(&key, UFS_MODE_SPACE, uri, mode);
     fs_propose(call, &command, fs_reply_empty);
 }

@@ -71,21 +71,10 @@ struct fs_moves *fs_moves_new(struct master *master)
 static enum alx_code set_key(struct master *master, uint64_t id, const char *value,
                              struct alx_error *err)
 {
-    Alluxd__Journal__Command command =
-        journal_command(master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_KEYS);
-    Alluxd__Journal__SetKeys set = ALLUXD__JOURNAL__SET_KEYS__INIT;
-    Alluxd__Journal__KeyValue key = ALLUXD__JOURNAL__KEY_VALUE__INIT, *keys[] = {&key};
-    struct namespace_result result;
     char name[MOVING_KEY_BYTES];
 
     namespace_moving_key(id, name);
-    key.space = (char *)(uintptr_t)MOVING_SPACE;
-    key.key = name;
-    key.value = (char *)(uintptr_t)value; /* protobuf-c has no const fields */
-    set.n_keys = 1;
-    set.keys = keys;
-    command.set_keys = &set;
-    return journal_change(master->journal, &command, &result, err);
+    return master_set_key(master, MOVING_SPACE, name, value, err);
 }
 
 enum alx_code fs_moves_begin(struct fs_moves *moves, const struct fs_move *move,
@@ -370,7 +359,6 @@ static enum alx_code move_inode(struct master *master, const struct unfinished *
     /* The original rename has already waited for any delegation of the directory. */
     struct delegation_change adding = {
         .directory_id = move->to_parent_id, .client = move->operation_high, .at_once = true};
-    struct namespace_result result;
     uint32_t wait_ms;
 
     command.has_operation_high = command.has_operation_low = 1;
@@ -393,7 +381,7 @@ static enum alx_code move_inode(struct master *master, const struct unfinished *
     if (unfinished->type == UFS_DIRECTORY) { /* its contents now exist there in the UFS */
         ufs_sync_forget_absent(master->sync, unfinished->to, true);
     }
-    enum alx_code code = journal_change(master->journal, &command, &result, err);
+    enum alx_code code = journal_change(master->journal, &command, NULL, err);
     delegations_end_change(master->delegations, move->to_parent_id);
     if (code == ALX_OK) {
         ufs_sync_forget_absent(master->sync, unfinished->to, unfinished->type == UFS_DIRECTORY);

@@ -880,21 +880,13 @@ void fs_rename(struct fs_call *call)
 static void replace(struct fs_call *call, const Alluxd__Posix__RenameReplacePRequest *request,
                     struct rename_how how)
 {
-    Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common = message_new(
-        call->arena, &alluxio__grpc__file__file_system_master_common_poptions__descriptor);
-
-    if (common == NULL) {
-        fs_fail_memory(call);
-        return;
-    }
-    common->operationid = request->operation_id;
     how.replace = true;
     how.existing_id = (uint64_t)request->existing_id;
     how.unfinished = request->existing_unfinished;
     how.grows = request->grows;
     how.compare = request->compare;
-    how.growth.common = common;
-    start_rename(call, request->path, request->dst_path, common, how);
+    how.growth.common = fs_common_of(call, request->operation_id);
+    start_rename(call, request->path, request->dst_path, how.growth.common, how);
 }
 
 void fs_rename_replace(struct fs_call *call)

@@ -10,10 +10,7 @@
 /* Mark @ids TO_BE_PERSISTED. */
 static enum alx_code persist_page(struct fs_call *call, const uint64_t *ids, size_t count)
 {
-    Alluxd__Journal__Command command =
-        fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_ATTRIBUTES, NULL);
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
-    struct namespace_result result;
 
     if (count == 0) {
         return ALX_OK;
@@ -23,8 +20,7 @@ static enum alx_code persist_page(struct fs_call *call, const uint64_t *ids, siz
     set.has_persistence = 1;
     set.persistence = ALLUXD__JOURNAL__PERSISTENCE__TO_BE_PERSISTED;
     set.has_persist_after_ms = 1;
-    command.set_attributes = &set;
-    return journal_change(call->master->journal, &command, &result, &call->err);
+    return master_set_attributes(call->master, &set, &call->err);
 }
 
 static enum alx_code persist_children(struct fs_call *call, uint64_t directory_id,

@@ -7,11 +7,6 @@
 #include "common/base/times.h"
 #include "master/fs/fs_service.h"
 
-struct restore_call {
-    Alluxio__Grpc__File__FileSystemMasterCommonPOptions common;
-    struct restore restore;
-};
-
 void restore_fill_command(struct restore *restore, struct namespace *ns, const char *ufs_uri,
                           const struct ufs_status *status, Alluxd__Journal__Command *command)
 {
@@ -63,9 +58,9 @@ static enum alx_code fail_no_version(struct fs_call *call)
 /* On the mount's pool. */
 static void restore_from_ufs(struct fs_call *call)
 {
-    struct restore_call *state = call->state;
+    struct restore *restore = call->state;
     Alluxd__Journal__Command command =
-        fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_CREATE_INODES, &state->common);
+        fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_CREATE_INODES, &call->common);
     struct ufs_status status;
     enum alx_code code = ufs_stat(call->ufs, call->ufs_path, &status, &call->err);
 
@@ -76,7 +71,7 @@ static void restore_from_ufs(struct fs_call *call)
         fs_fail(call);
         return;
     }
-    restore_fill_command(&state->restore, call->master->ns, call->mount->uri, &status, &command);
+    restore_fill_command(restore, call->master->ns, call->mount->uri, &status, &command);
     fs_propose(call, &command, reply_restored);
 }
 
@@ -123,18 +118,16 @@ static enum alx_code check_request(struct fs_call *call, struct restore *restore
 void fs_restore_file(struct fs_call *call)
 {
     const Alluxd__Posix__RestoreFilePRequest *request = call->request;
-    struct restore_call *state = arena_alloc(call->arena, sizeof(*state));
+    struct restore *restore = arena_alloc(call->arena, sizeof(*restore));
 
-    if (state == NULL) {
+    if (restore == NULL) {
         fs_fail_memory(call);
         return;
     }
-    alluxio__grpc__file__file_system_master_common_poptions__init(&state->common);
-    state->common.operationid = request->operation_id;
-    call->state = state;
+    call->state = restore;
     namespace_rdlock(call->master->ns);
-    bool repeated = fs_done_before(call, &state->common);
-    enum alx_code code = repeated ? ALX_OK : check_request(call, &state->restore);
+    bool repeated = fs_done_before(call, fs_common_of(call, request->operation_id));
+    enum alx_code code = repeated ? ALX_OK : check_request(call, restore);
     namespace_rdunlock(call->master->ns);
     if (code != ALX_OK) {
         fs_fail(call);

@@ -63,13 +63,6 @@ struct fs_blocks {
     int64_t file_id;
     uint64_t block_bytes;
 };
-/* The times of such a file, in the journal's format. */
-struct fs_times {
-    int64_t modification_ms, access_ms, change_ms;
-    uint32_t modification_rest_ns, access_rest_ns;
-};
-void fs_times_of_commit(const Alluxd__Posix__CommitFilePRequest *commit, int64_t now_ms,
-                        struct fs_times *out);
 /* Register the block locations, then continue with @next, possibly in a pool. Do this before
  * completing the file, so that it is readable as soon as it is complete. */
 void fs_locate_blocks(struct fs_call *call, struct fs_blocks blocks, fs_step_fn next);

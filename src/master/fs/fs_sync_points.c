@@ -77,8 +77,7 @@ static void set_point(struct fs_call *call, enum alx_code (*check)(struct fs_cal
 {
     Alluxd__Journal__Command command =
         fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_KEYS, common);
-    Alluxd__Journal__SetKeys keys = ALLUXD__JOURNAL__SET_KEYS__INIT;
-    Alluxd__Journal__KeyValue key = ALLUXD__JOURNAL__KEY_VALUE__INIT, *all[] = {&key};
+    struct one_key key;
 
     namespace_rdlock(call->master->ns);
     bool done = fs_done_before(call, common);
@@ -92,12 +91,7 @@ static void set_point(struct fs_call *call, enum alx_code (*check)(struct fs_cal
         fs_reply_empty(call);
         return;
     }
-    key.space = (char *)SYNC_POINT_SPACE;
-    key.key = (char *)call->path;
-    key.value = (char *)value;
-    keys.n_keys = 1;
-    keys.keys = all;
-    command.set_keys = &keys;
+    command.set_keys = one_key_init(&key, SYNC_POINT_SPACE, call->path, value);
     fs_propose(call, &command, fs_reply_empty);
 }
 

@@ -35,22 +35,15 @@ struct fs_watch {
 
 /* Adds or removes a client's key. */
 struct key_change {
-    Alluxd__Journal__SetKeys set;
-    Alluxd__Journal__KeyValue key, *keys[1];
+    struct one_key key;
     char name[KEY_BYTES];
 };
 
-static void fill_key_change(struct key_change *change, uint64_t client, bool watches)
+static Alluxd__Journal__SetKeys *fill_key_change(struct key_change *change, uint64_t client,
+                                                 bool watches)
 {
-    change->set = (Alluxd__Journal__SetKeys)ALLUXD__JOURNAL__SET_KEYS__INIT;
-    change->key = (Alluxd__Journal__KeyValue)ALLUXD__JOURNAL__KEY_VALUE__INIT;
     (void)snprintf(change->name, sizeof(change->name), "%016" PRIx64, client);
-    change->key.space = (char *)(uintptr_t)KEY_SPACE;
-    change->key.key = change->name;
-    change->key.value = watches ? (char *)(uintptr_t) "" : NULL;
-    change->keys[0] = &change->key;
-    change->set.n_keys = 1;
-    change->set.keys = change->keys;
+    return one_key_init(&change->key, KEY_SPACE, change->name, watches ? "" : NULL);
 }
 
 struct removal {
@@ -76,8 +69,7 @@ static void remove_client(void *context, uint64_t client)
     struct key_change change;
     struct alx_error ignored; /* as in removed() */
 
-    fill_key_change(&change, client, false);
-    command.set_keys = &change.set;
+    command.set_keys = fill_key_change(&change, client, false);
     if (removal == NULL || (removal->arena = arena_new(ARENA_BYTES)) == NULL) {
         free(removal);
         return;
@@ -173,8 +165,7 @@ static void journal_client(struct fs_call *call, uint64_t client)
         fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_KEYS, NULL);
     struct key_change change;
 
-    fill_key_change(&change, client, true);
-    command.set_keys = &change.set;
+    command.set_keys = fill_key_change(&change, client, true);
     fs_propose(call, &command, on_client_journaled);
 }
 

@@ -120,21 +120,10 @@ static char *encode(const Alluxd__Jobs__Job *job)
 static enum alx_code write_key(struct master *master, int64_t id, const char *value,
                                struct alx_error *err)
 {
-    Alluxd__Journal__Command command =
-        journal_command(master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_KEYS);
-    Alluxd__Journal__SetKeys set = ALLUXD__JOURNAL__SET_KEYS__INIT;
-    Alluxd__Journal__KeyValue key = ALLUXD__JOURNAL__KEY_VALUE__INIT, *keys[] = {&key};
-    struct namespace_result result;
     char name[KEY_BYTES];
 
     (void)snprintf(name, sizeof(name), "%020" PRId64, id);
-    key.space = (char *)(uintptr_t)SPACE;
-    key.key = name;
-    key.value = (char *)(uintptr_t)value;
-    set.n_keys = 1;
-    set.keys = keys;
-    command.set_keys = &set;
-    return journal_change(master->journal, &command, &result, err);
+    return master_set_key(master, SPACE, name, value, err);
 }
 
 static enum alx_code write_job(struct jobs *jobs, const Alluxd__Jobs__Job *job,

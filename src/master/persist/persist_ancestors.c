@@ -101,10 +101,7 @@ static void find_unpersisted(struct master *master, const char *path, bool itsel
 static enum alx_code mark_persisted(struct master *master, struct unpersisted *directory,
                                     const char *fingerprint, struct alx_error *err)
 {
-    Alluxd__Journal__Command command =
-        journal_command(master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_ATTRIBUTES);
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
-    struct namespace_result result;
 
     set.n_ids = 1;
     set.ids = &directory->id;
@@ -112,8 +109,7 @@ static enum alx_code mark_persisted(struct master *master, struct unpersisted *d
     set.persistence = ALLUXD__JOURNAL__PERSISTENCE__PERSISTED;
     set.expect_path = directory->path;
     set.fingerprint = (char *)fingerprint;
-    command.set_attributes = &set;
-    return journal_change(master->journal, &command, &result, err);
+    return master_set_attributes(master, &set, err);
 }
 
 static enum alx_code persist_directories(struct master *master, struct ufs *ufs, const char *path,

@@ -197,10 +197,7 @@ static void discard(struct persist_attempt *attempt, struct ufs *ufs)
 static enum alx_code journal_fingerprint(struct persist_attempt *attempt, const char *fingerprint,
                                          bool mark)
 {
-    Alluxd__Journal__Command command =
-        journal_command(attempt->master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_ATTRIBUTES);
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
-    struct namespace_result result;
 
     set.n_ids = 1;
     set.ids = &attempt->file_id;
@@ -209,8 +206,7 @@ static enum alx_code journal_fingerprint(struct persist_attempt *attempt, const 
                                              : ALLUXD__JOURNAL__PERSISTENCE__NOT_PERSISTED;
     set.expect_path = attempt->places.file;
     set.fingerprint = (char *)(uintptr_t)fingerprint;
-    command.set_attributes = &set;
-    return journal_change(attempt->master->journal, &command, &result, &attempt->error);
+    return master_set_attributes(attempt->master, &set, &attempt->error);
 }
 
 /* Apply owner, group, mode and time changes made since the worker was called. SetAttribute updates

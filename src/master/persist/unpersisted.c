@@ -82,18 +82,14 @@ static struct facts read_facts(struct master *master, uint64_t file_id, struct a
 static enum alx_code end_initial_wait(struct master *master, uint64_t *file_ids, size_t count,
                                       struct alx_error *err)
 {
-    Alluxd__Journal__Command command =
-        journal_command(master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_ATTRIBUTES);
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
-    struct namespace_result result;
     enum alx_code code;
 
     set.n_ids = count;
     set.ids = file_ids;
     set.has_persist_after_ms = set.has_if_persistence = 1;
     set.if_persistence = ALLUXD__JOURNAL__PERSISTENCE__TO_BE_PERSISTED;
-    command.set_attributes = &set;
-    code = journal_change(master->journal, &command, &result, err);
+    code = master_set_attributes(master, &set, err);
     return code == ALX_NOT_FOUND || code == ALX_ABORTED ? ALX_OK : code; /* no longer waiting */
 }
 

@@ -294,7 +294,6 @@ static enum alx_code key_change_finish(const struct key_change *change, enum alx
     Alluxd__Journal__Command command =
         journal_command(master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_KEYS);
     Alluxd__Journal__SetKeys set = ALLUXD__JOURNAL__SET_KEYS__INIT;
-    struct namespace_result result;
 
     set.n_keys = change->key_count;
     set.keys = change->keys;
@@ -304,7 +303,7 @@ static enum alx_code key_change_finish(const struct key_change *change, enum alx
         code = fail_memory(err);
     }
     if (code == ALX_OK && change->key_count > 0) {
-        code = journal_change(master->journal, &command, &result, err);
+        code = journal_change(master->journal, &command, NULL, err);
     }
     if (code == ALX_OK && change->path == NULL) {
         /* Save the change before replying, since the caller may restart this master at once. */

@@ -84,12 +84,11 @@ static enum alx_code release_claim(struct master *master, const struct suspect *
     Alluxd__Journal__Command command =
         journal_command(master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_CLAIM_FILE);
     Alluxd__Journal__ClaimFile claim = ALLUXD__JOURNAL__CLAIM_FILE__INIT;
-    struct namespace_result result;
 
     claim.has_staging_id = claim.has_release = claim.release = 1;
     claim.staging_id = file->restore.file_id;
     command.claim_file = &claim;
-    return journal_change(master->journal, &command, &result, err);
+    return journal_change(master->journal, &command, NULL, err);
 }
 
 /* Restore the UFS version. The caller holds the path lock. NOT_FOUND: the UFS has no file there. */
@@ -98,7 +97,6 @@ static enum alx_code restore_locked(struct master *master, struct suspect *file,
 {
     Alluxd__Journal__Command command =
         journal_command(master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_CREATE_INODES);
-    struct namespace_result result;
     struct ufs_status status;
     struct ufs_mount *mount;
     struct ufs *ufs;
@@ -116,7 +114,7 @@ static enum alx_code restore_locked(struct master *master, struct suspect *file,
     }
     if (code == ALX_OK) {
         restore_fill_command(&file->restore, master->ns, mount->uri, &status, &command);
-        code = journal_change(master->journal, &command, &result, err);
+        code = journal_change(master->journal, &command, NULL, err);
     }
     ufs_mount_unref(mount);
     return code;

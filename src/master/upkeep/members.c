@@ -18,25 +18,6 @@ int32_t members_priority(const struct namespace *ns, const char *address)
     return value == NULL ? MEMBERS_PRIORITY : (int32_t)strtol(value, NULL, 10);
 }
 
-static enum alx_code set_key(struct master *master, const char *address, const char *value,
-                             struct alx_error *err)
-{
-    Alluxd__Journal__Command command =
-        journal_command(master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_KEYS);
-    Alluxd__Journal__SetKeys set = ALLUXD__JOURNAL__SET_KEYS__INIT;
-    Alluxd__Journal__KeyValue pair = ALLUXD__JOURNAL__KEY_VALUE__INIT, *pairs[] = {&pair};
-
-    pair.space = (char *)(uintptr_t)PRIORITY_SPACE; /* protobuf-c fields are not const */
-    pair.key = (char *)(uintptr_t)address;
-    pair.value = (char *)(uintptr_t)value;
-    set.has_clear_space = 1;
-    set.clear_space = address == NULL;
-    set.n_keys = 1;
-    set.keys = pairs;
-    command.set_keys = &set;
-    return journal_change(master->journal, &command, NULL, err);
-}
-
 static const struct journal_member *find_member(const struct journal_member *members, size_t count,
                                                 const char *address)
 {
@@ -59,7 +40,8 @@ enum alx_code members_set_priority(struct master *master, const char *address, i
         return alx_fail(err, ALX_NOT_FOUND, "%.300s is not one of the masters", address);
     }
     (void)snprintf(value, sizeof(value), "%d", priority);
-    return set_key(master, address, priority == MEMBERS_PRIORITY ? NULL : value, err);
+    return master_set_key(master, PRIORITY_SPACE, address,
+                          priority == MEMBERS_PRIORITY ? NULL : value, err);
 }
 
 /* --- Leadership --- */
@@ -146,7 +128,7 @@ enum alx_code members_remove(struct master *master, const char *address, bool fo
         struct alx_error ignored;
 
         /* A master that rejoins starts afresh. If this fails, it merely keeps its priority. */
-        (void)set_key(master, address, NULL, &ignored);
+        (void)master_set_key(master, PRIORITY_SPACE, address, NULL, &ignored);
     }
     return code;
 }

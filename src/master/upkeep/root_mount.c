@@ -80,7 +80,6 @@ static enum alx_code propose_root(struct master *master, const char *uri,
     Alluxd__Journal__NewInode inode = ALLUXD__JOURNAL__NEW_INODE__INIT, *inodes[] = {&inode};
     const struct ufs_capabilities *can = ufs_capabilities_of_uri(uri);
     const struct group_list *groups = groups_lookup(master->groups, master->permission.superuser);
-    struct namespace_result result;
 
     if (groups == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
@@ -106,7 +105,7 @@ static enum alx_code propose_root(struct master *master, const char *uri,
     mount.mount = &info;
     mount.create = &create;
     command.mount = &mount;
-    enum alx_code code = journal_change(master->journal, &command, &result, err);
+    enum alx_code code = journal_change(master->journal, &command, NULL, err);
     group_list_unref(groups);
     return code;
 }

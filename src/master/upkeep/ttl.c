@@ -276,17 +276,6 @@ static enum alx_code delete_from_namespace_only(struct pass *pass, uint64_t id,
 
 /* --- Freeing --- */
 
-static enum alx_code set_attributes(struct pass *pass, Alluxd__Journal__SetAttributes *set,
-                                    struct alx_error *err)
-{
-    Alluxd__Journal__Command command =
-        journal_command(pass->master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_ATTRIBUTES);
-    struct namespace_result result;
-
-    command.set_attributes = set;
-    return journal_change(pass->master->journal, &command, &result, err);
-}
-
 static enum alx_code free_file(struct pass *pass, uint64_t id, struct alx_error *err)
 {
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
@@ -309,9 +298,8 @@ static enum alx_code free_file(struct pass *pass, uint64_t id, struct alx_error 
         set.n_ids = 1;
         set.ids = &id;
         set.has_pinned = 1;
-        enum alx_code code = set_attributes(pass, &set, err);
-        if (code != ALX_OK) {
-            return code;
+        if (master_set_attributes(pass->master, &set, err) != ALX_OK) {
+            return err->code;
         }
     }
     block_master_free_everywhere(pass->master->blocks, id, file.block_count);
@@ -350,7 +338,7 @@ static enum alx_code free_expired(struct pass *pass, uint64_t id, struct alx_err
     set.ids = &id;
     set.has_ttl_ms = 1;
     set.ttl_ms = -1;
-    return set_attributes(pass, &set, err);
+    return master_set_attributes(pass->master, &set, err);
 }
 
 /* --- Expiry --- */
