@@ -8,65 +8,57 @@
 #include "common/base/messages.h"
 #include "common/conf/conf.h"
 
-struct search {
-    struct arena *arena;
-    struct conf_updates *out;
-    bool failed;
-};
+void property_list_add(struct property_list *all, const char *name, const char *value,
+                       const char *source)
+{
+    Alluxio__Grpc__ConfigProperty *property = MESSAGE_APPEND(
+        all->arena, all->list, all->count, &alluxio__grpc__config_property__descriptor);
+
+    if (property == NULL || (property->name = arena_strdup(all->arena, name)) == NULL ||
+        (value != NULL && (property->value = arena_strdup(all->arena, value)) == NULL) ||
+        (source != NULL && (property->source = arena_strdup(all->arena, source)) == NULL)) {
+        all->failed = true;
+    }
+}
 
 static bool is_change(const char *space, const char *key)
 {
     return strcmp(space, CONF_SPACE) == 0 && !conf_key_is_credential(key);
 }
 
-static void count_change(void *context, const char *space, const char *key, const char *value)
+static void hash_change(void *context, const char *space, const char *key, const char *value)
 {
     struct conf_updates *out = context;
 
     if (is_change(space, key)) {
         out->number = hash_u64(out->number ^ hash_bytes(key, strlen(key)));
         out->number = hash_u64(out->number ^ hash_bytes(value, strlen(value)));
-        out->count++;
     }
 }
 
 static void add_change(void *context, const char *space, const char *key, const char *value)
 {
-    struct search *search = context;
-    Alluxio__Grpc__ConfigProperty *property;
-
-    if (!is_change(space, key)) {
-        return;
+    if (is_change(space, key)) {
+        property_list_add(context, key, value, NULL);
     }
-    property = message_new(search->arena, &alluxio__grpc__config_property__descriptor);
-    if (property != NULL) {
-        property->name = arena_strdup(search->arena, key);
-        property->value = arena_strdup(search->arena, value);
-        search->out->list[search->out->count++] = property;
-    }
-    search->failed =
-        search->failed || property == NULL || property->name == NULL || property->value == NULL;
 }
 
 bool conf_updates_since(struct namespace *ns, uint64_t known, struct arena *arena,
                         struct conf_updates *out)
 {
-    struct search search = {.arena = arena, .out = out};
+    struct property_list changes = {.arena = arena};
 
     *out = (struct conf_updates){.number = 1};
     namespace_rdlock(ns);
-    namespace_keys(ns, CONF_SPACE, count_change, out);
+    namespace_keys(ns, CONF_SPACE, hash_change, out);
     out->number += out->number == 0;
     if (out->number != known) {
-        out->list = arena_alloc(arena, (out->count + 1) * sizeof(*out->list));
-        out->count = 0;
-        search.failed = out->list == NULL;
-        if (!search.failed) {
-            namespace_keys(ns, CONF_SPACE, add_change, &search);
-        }
+        namespace_keys(ns, CONF_SPACE, add_change, &changes);
     }
     namespace_rdunlock(ns);
-    return out->number != known && !search.failed;
+    out->list = changes.list;
+    out->count = changes.count;
+    return out->number != known && !changes.failed;
 }
 
 static void hash_text(uint64_t lanes[2], const char *text)

@@ -462,7 +462,7 @@ static enum alx_code change_below(struct fs_call *call, uint64_t id)
 /* --- Request flow --- */
 
 /* Look up the named inode and check the permissions that the setting needs. */
-static enum alx_code check_target(struct fs_call *call, struct target *out, bool *out_on_ufs)
+static enum alx_code check_target(struct fs_call *call, struct target *out)
 {
     struct setting *setting = call->state;
     struct namespace_lookup found;
@@ -483,9 +483,8 @@ static enum alx_code check_target(struct fs_call *call, struct target *out, bool
             code = alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
         }
         /* Never change the root of a mount in the UFS. */
-        *out_on_ufs = out->persisted && setting->to_ufs && !found.inode.mount_point &&
-                      found.inode.parent_id != 0;
-        out->persisted = *out_on_ufs;
+        out->persisted = out->persisted && setting->to_ufs && !found.inode.mount_point &&
+                         found.inode.parent_id != 0;
         setting->late_id =
             setting->to_ufs && !out->directory && !is_in_ufs(&found.inode) ? out->id : 0;
     }
@@ -513,9 +512,8 @@ static void change_waiting(struct fs_call *call)
 {
     struct setting *setting = call->state;
     struct target target;
-    bool on_ufs;
 
-    if (check_target(call, &target, &on_ufs) != ALX_OK) {
+    if (check_target(call, &target) != ALX_OK) {
         fs_fail(call);
         return;
     }
@@ -528,23 +526,30 @@ static void change_waiting(struct fs_call *call)
     change_one(call, &target);
 }
 
+static bool is_repeated(struct fs_call *call)
+{
+    const struct setting *setting = call->state;
+
+    namespace_rdlock(call->master->ns);
+    bool repeated = fs_done_before(call, setting->common);
+
+    namespace_rdunlock(call->master->ns);
+    return repeated;
+}
+
 static void attributes_fresh(struct fs_call *call)
 {
     struct setting *setting = call->state;
     struct target target;
-    bool on_ufs, repeated;
 
-    namespace_rdlock(call->master->ns);
-    repeated = fs_done_before(call, setting->common);
-    namespace_rdunlock(call->master->ns);
-    if (repeated) { /* a retry; the inode may have changed or gone since */
+    if (is_repeated(call)) { /* a retry; the inode may have changed or gone since */
         fs_when_acked(call, fs_reply_empty);
-    } else if (check_target(call, &target, &on_ufs) != ALX_OK) {
+    } else if (check_target(call, &target) != ALX_OK) {
         fs_fail(call);
-    } else if (on_ufs && !target.directory && !call->changing) {
+    } else if (target.persisted && !target.directory && !call->changing) {
         /* Take the path lock: another file may be replacing this one in the UFS. */
         fs_lock_paths(call, call->path, NULL, attributes_fresh);
-    } else if (setting->to_ufs && (on_ufs || (setting->recursive && target.directory))) {
+    } else if (setting->to_ufs && (target.persisted || (setting->recursive && target.directory))) {
         fs_run_on_mount(call, call->path, true, change_waiting);
     } else if (reaches_below(setting) && target.directory) {
         fs_run_in(call, call->master->lists, change_waiting);
@@ -558,14 +563,10 @@ static void load_tree(struct fs_call *call)
 {
     const struct setting *setting = call->state;
     struct target target;
-    bool on_ufs, repeated;
 
-    namespace_rdlock(call->master->ns);
-    repeated = fs_done_before(call, setting->common);
-    namespace_rdunlock(call->master->ns);
-    if (repeated) {
+    if (is_repeated(call)) {
         attributes_fresh(call);
-    } else if (check_target(call, &target, &on_ufs) != ALX_OK) {
+    } else if (check_target(call, &target) != ALX_OK) {
         fs_fail(call);
     } else {
         fs_freshen(call, call->path, fs_freshness_of(call, SYNC_RECURSIVE, setting->common, NULL),
@@ -575,14 +576,12 @@ static void load_tree(struct fs_call *call)
 
 static struct setting *setting_new(struct fs_call *call, const char *path)
 {
-    struct setting *setting = arena_zalloc(call->arena, sizeof(*setting));
+    struct setting *setting = fs_new_state(call, sizeof(*setting));
 
     if (setting == NULL) {
-        fs_fail_memory(call);
         return NULL;
     }
     alluxd__journal__set_attributes__init(&setting->change);
-    call->state = setting;
     return fs_parse_path(call, path, &call->path) ? setting : NULL;
 }
 
@@ -595,6 +594,20 @@ static void setting_start(struct fs_call *call)
 }
 
 /* --- SetAttribute --- */
+
+bool fs_add_xattr(struct fs_call *call, Alluxd__Journal__Xattr ***xattrs, size_t *count,
+                  const char *name, ProtobufCBinaryData value)
+{
+    Alluxd__Journal__Xattr *xattr =
+        MESSAGE_APPEND(call->arena, *xattrs, *count, &alluxd__journal__xattr__descriptor);
+
+    if (xattr != NULL) {
+        xattr->name = (char *)text_or_empty(name);
+        xattr->has_value = 1;
+        xattr->value = value;
+    }
+    return xattr != NULL;
+}
 
 static bool parse_xattrs(struct fs_call *call, struct setting *setting,
                          const Alluxio__Grpc__File__SetAttributePOptions *options)
@@ -610,25 +623,18 @@ static bool parse_xattrs(struct fs_call *call, struct setting *setting,
     if (count == 0 && !options->has_xattrupdatestrategy) {
         return true;
     }
-    setting->change.set_xattrs = arena_alloc(call->arena, (count + 1) * sizeof(void *));
     setting->change.remove_xattrs = arena_alloc(call->arena, (count + 1) * sizeof(char *));
-    if (setting->change.set_xattrs == NULL || setting->change.remove_xattrs == NULL) {
+    if (setting->change.remove_xattrs == NULL) {
         return false;
     }
     for (size_t i = 0; i < count; i++) {
-        Alluxd__Journal__Xattr *xattr =
-            message_new(call->arena, &alluxd__journal__xattr__descriptor);
+        char *name = (char *)text_or_empty(options->xattr[i]->key);
 
-        if (xattr == NULL) {
-            return false;
-        }
-        xattr->name = (char *)text_or_empty(options->xattr[i]->key);
-        xattr->has_value = 1;
-        xattr->value = options->xattr[i]->value;
         if (remove) {
-            setting->change.remove_xattrs[setting->change.n_remove_xattrs++] = xattr->name;
-        } else {
-            setting->change.set_xattrs[setting->change.n_set_xattrs++] = xattr;
+            setting->change.remove_xattrs[setting->change.n_remove_xattrs++] = name;
+        } else if (!fs_add_xattr(call, &setting->change.set_xattrs, &setting->change.n_set_xattrs,
+                                 name, options->xattr[i]->value)) {
+            return false;
         }
     }
     setting->change.has_truncate_xattrs = setting->change.truncate_xattrs = truncate;

@@ -41,13 +41,19 @@ static void run_step(struct fs_call *call, fs_step_fn step)
     namespace_use_memory_only(NULL);
 }
 
-static void reset_attempt(struct fs_call *call)
+/* End the changes that the call has declared, and release its path lock. */
+static void end_changes(struct fs_call *call)
 {
     fs_end_change(call);
     if (call->changing) {
         ufs_guard_end(call->master->guard, &call->change);
         call->changing = false;
     }
+}
+
+static void reset_attempt(struct fs_call *call)
+{
+    end_changes(call);
     alx_error_clear(&call->err);
 }
 
@@ -112,11 +118,7 @@ static void fs_release(struct fs_call *call)
         ufs_mounts_end_wait(call->master->mounts, &call->wait);
         call->waits = false;
     }
-    fs_end_change(call);
-    if (call->changing) {
-        ufs_guard_end(call->master->guard, &call->change);
-        call->changing = false;
-    }
+    end_changes(call);
     ufs_mount_unref(call->mount);
     call->mount = NULL;
     group_list_unref(call->caller.groups);
@@ -158,9 +160,7 @@ void fs_reply(struct fs_call *call, const ProtobufCMessage *reply)
     if (fetched_first(call)) {
         return;
     }
-    bool current = fs_end(call);
-
-    if (current) {
+    if (fs_end(call)) {
         rpc_call_reply(call->rpc, reply);
     } else {
         rpc_call_fail(call->rpc, &call->err);
@@ -172,9 +172,7 @@ void fs_reply_bytes(struct fs_call *call, struct rpc_bytes packed)
     if (fetched_first(call)) {
         return;
     }
-    bool current = fs_end(call);
-
-    if (current) {
+    if (fs_end(call)) {
         rpc_call_reply_bytes(call->rpc, packed);
     } else {
         rpc_call_fail(call->rpc, &call->err);
@@ -205,6 +203,15 @@ void fs_fail(struct fs_call *call)
     rpc_call_fail(call->rpc, &call->err);
 }
 
+void fs_finish(struct fs_call *call, enum alx_code code, const ProtobufCMessage *reply)
+{
+    if (code == ALX_OK) {
+        fs_reply(call, reply);
+    } else {
+        fs_fail(call);
+    }
+}
+
 void fs_fail_memory(struct fs_call *call)
 {
     (void)alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "the master is out of memory for this call");
@@ -217,20 +224,13 @@ void fs_fail_memory(struct fs_call *call)
 static bool parse_user(struct fs_call *call, const ProtobufCMessageUnknownField *field)
 {
     size_t at = 0;
-    char *user;
 
     while (at < field->len && field->data[at] >= 0x80) {
         at++;
     }
     at += at < field->len;
-    user = arena_alloc(call->arena, field->len - at + 1);
-    if (user == NULL) {
-        return false;
-    }
-    memcpy(user, field->data + at, field->len - at);
-    user[field->len - at] = '\0';
-    call->for_user = user;
-    return true;
+    call->for_user = arena_strndup(call->arena, (const char *)field->data + at, field->len - at);
+    return call->for_user != NULL;
 }
 
 /* Parse RequestExtension from the request's unknown fields. Returns false when memory runs out. */
@@ -367,6 +367,16 @@ void fs_call_start(void *service, struct rpc_call *rpc, struct rpc_bytes request
     } else {
         fs_run_in(call, master->names, look_up_groups);
     }
+}
+
+void *fs_new_state(struct fs_call *call, size_t bytes)
+{
+    void *state = call->state = arena_zalloc(call->arena, bytes);
+
+    if (state == NULL) {
+        fs_fail_memory(call);
+    }
+    return state;
 }
 
 bool fs_parse_path(struct fs_call *call, const char *text, const char **out_path)

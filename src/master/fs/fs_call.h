@@ -120,6 +120,8 @@ ALX_MUST_USE enum alx_code fs_act_for(struct fs_call *call, const char *user);
 /* --- Completion. Each of these consumes the call. --- */
 void fs_reply(struct fs_call *call, const ProtobufCMessage *reply);
 void fs_reply_bytes(struct fs_call *call, struct rpc_bytes packed);
+/* Reply with @reply if @code is OK, otherwise with call->err. */
+void fs_finish(struct fs_call *call, enum alx_code code, const ProtobufCMessage *reply);
 /* Reply with an empty message. */
 void fs_reply_empty(struct fs_call *call);
 /* Reply with call->err. */
@@ -142,6 +144,9 @@ void fs_audit_see(struct fs_call *call, const struct inode_view *inode);
 void fs_audit(struct fs_call *call, bool succeeded);
 
 /* --- Steps --- */
+
+/* Allocate a zeroed call->state and return it, or NULL if the call has failed. */
+void *fs_new_state(struct fs_call *call, size_t bytes);
 
 /* Normalize a request path (NULL is invalid) into the arena, or return what its links resolved to.
  * Returns false if the call has failed. */

@@ -16,20 +16,15 @@ static void check_waiting(struct fs_call *call)
     Alluxio__Grpc__File__CheckConsistencyPResponse reply =
         ALLUXIO__GRPC__FILE__CHECK_CONSISTENCY_PRESPONSE__INIT;
     struct sync_findings findings = {.arena = call->arena, .count_max = FOUND_MAX};
+    enum alx_code code = ufs_sync_check(call->master->sync, call->path, &findings, &call->err);
 
-    if (ufs_sync_check(call->master->sync, call->path, &findings, &call->err) != ALX_OK) {
-        free(findings.paths);
-        fs_fail(call);
-        return;
-    }
-    if (findings.count > 0) {
+    if (code == ALX_OK && findings.count > 0) {
         qsort(findings.paths, findings.count, sizeof(*findings.paths), compare_paths);
     }
-    char **paths = findings.paths; /* the call may be gone before they are freed */
     reply.n_inconsistentpaths = findings.count;
-    reply.inconsistentpaths = paths;
-    fs_reply(call, &reply.base);
-    free(paths);
+    reply.inconsistentpaths = findings.paths;
+    fs_finish(call, code, &reply.base);
+    free(findings.paths);
 }
 
 void fs_check_consistency(struct fs_call *call)

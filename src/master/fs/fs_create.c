@@ -634,6 +634,5 @@ void create_start(struct fs_call *call, struct create *create)
         create->opt_attrs.has_writer_id = create->has_opt_attrs = true; /* see upkeep/abandoned.h */
         create->opt_attrs.writer_id = client_of(create);
     }
-    call->state = create;
     fs_freshen(call, create->path, freshness, create_fresh);
 }

@@ -11,47 +11,13 @@
 
 /* --- Request options --- */
 
-static enum alx_code parse_xattrs(struct fs_call *call, struct create *create, size_t count,
-                                  const char *(*entry)(const void *entries, size_t i,
-                                                       const ProtobufCBinaryData **value),
-                                  const void *entries)
+static enum alx_code add_xattr(struct fs_call *call, struct create *create, const char *name,
+                               ProtobufCBinaryData value)
 {
-    Alluxd__Journal__Xattr **xattrs = arena_alloc(call->arena, (count + 1) * sizeof(void *));
-
-    if (xattrs == NULL) {
-        return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    }
-    for (size_t i = 0; i < count; i++) {
-        const ProtobufCBinaryData *value;
-
-        xattrs[i] = message_new(call->arena, &alluxd__journal__xattr__descriptor);
-        if (xattrs[i] == NULL) {
-            return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-        }
-        xattrs[i]->name = (char *)entry(entries, i, &value);
-        xattrs[i]->has_value = 1;
-        xattrs[i]->value = *value;
-    }
-    create->opt_attrs.n_xattrs = count;
-    create->opt_attrs.xattrs = xattrs;
-    create->has_opt_attrs |= count > 0;
-    return namespace_check_opt_attrs(&create->opt_attrs, &call->err);
-}
-
-static const char *file_xattr(const void *entries, size_t i, const ProtobufCBinaryData **value)
-{
-    Alluxio__Grpc__File__CreateFilePOptions__XattrEntry *const *all = entries;
-
-    *value = &all[i]->value;
-    return text_or_empty(all[i]->key);
-}
-
-static const char *directory_xattr(const void *entries, size_t i, const ProtobufCBinaryData **value)
-{
-    Alluxio__Grpc__File__CreateDirectoryPOptions__XattrEntry *const *all = entries;
-
-    *value = &all[i]->value;
-    return text_or_empty(all[i]->key);
+    create->has_opt_attrs = true;
+    return fs_add_xattr(call, &create->opt_attrs.xattrs, &create->opt_attrs.n_xattrs, name, value)
+               ? ALX_OK
+               : alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
 }
 
 static void parse_common(struct create *create,
@@ -143,7 +109,13 @@ static enum alx_code parse_file_options(struct fs_call *call, struct create *cre
         create->has_opt_attrs = true;
     }
     parse_common(create, options->commonoptions);
-    enum alx_code code = parse_xattrs(call, create, options->n_xattr, file_xattr, options->xattr);
+    for (size_t i = 0; i < options->n_xattr; i++) {
+        if (add_xattr(call, create, options->xattr[i]->key, options->xattr[i]->value) != ALX_OK) {
+            return call->err.code;
+        }
+    }
+    enum alx_code code = namespace_check_opt_attrs(&create->opt_attrs, &call->err);
+
     return code == ALX_OK ? parse_replication(call, create, options) : code;
 }
 
@@ -166,23 +138,24 @@ parse_directory_options(struct fs_call *call, struct create *create,
         create->mode = mode_of(options->mode);
     }
     parse_common(create, options->commonoptions);
-    return parse_xattrs(call, create, options->n_xattr, directory_xattr, options->xattr);
+    for (size_t i = 0; i < options->n_xattr; i++) {
+        if (add_xattr(call, create, options->xattr[i]->key, options->xattr[i]->value) != ALX_OK) {
+            return call->err.code;
+        }
+    }
+    return namespace_check_opt_attrs(&create->opt_attrs, &call->err);
 }
 
 /* --- The requests --- */
 
 static struct create *create_new(struct fs_call *call, const char *path)
 {
-    struct create *create = arena_zalloc(call->arena, sizeof(*create));
+    struct create *create = fs_new_state(call, sizeof(*create));
 
-    if (create == NULL) {
-        fs_fail_memory(call);
+    if (create == NULL || !fs_parse_path(call, path, &create->path)) {
         return NULL;
     }
     alluxd__journal__optional_attrs__init(&create->opt_attrs);
-    if (!fs_parse_path(call, path, &create->path)) {
-        return NULL;
-    }
     call->path = create->path;
     return create;
 }
@@ -221,19 +194,27 @@ void fs_rewrite_file(struct fs_call *call)
     }
 }
 
+static struct create *
+create_directory_new(struct fs_call *call, const char *path,
+                     const Alluxio__Grpc__File__CreateDirectoryPOptions *options)
+{
+    struct create *create = create_new(call, path);
+
+    if (create != NULL && parse_directory_options(call, create, options) != ALX_OK) {
+        fs_fail(call);
+        return NULL;
+    }
+    return create;
+}
+
 void fs_create_directory(struct fs_call *call)
 {
     const Alluxio__Grpc__File__CreateDirectoryPRequest *request = call->request;
-    struct create *create = create_new(call, request->path);
+    struct create *create = create_directory_new(call, request->path, request->options);
 
-    if (create == NULL) {
-        return;
+    if (create != NULL) {
+        create_start(call, create);
     }
-    if (parse_directory_options(call, create, request->options) != ALX_OK) {
-        fs_fail(call);
-        return;
-    }
-    create_start(call, create);
 }
 
 /* --- Clients with delegations --- */
@@ -303,14 +284,13 @@ void fs_make_file(struct fs_call *call)
         fs_fail(call);
         return;
     }
-    create = create_new(call, path);
+    create = create_file_new(call, path, request->options);
     if (create == NULL) {
         return;
     }
     create->made = request;
     create->delegation = request->delegation;
-    if (parse_file_options(call, create, request->options) != ALX_OK ||
-        parse_made_file(call, create) != ALX_OK) {
+    if (parse_made_file(call, create) != ALX_OK) {
         fs_fail(call);
         return;
     }
@@ -320,18 +300,13 @@ void fs_make_file(struct fs_call *call)
 void fs_make_directory(struct fs_call *call)
 {
     const Alluxd__Posix__MakeDirectoryPRequest *request = call->request;
-    struct create *create = create_new(call, request->path);
+    struct create *create = create_directory_new(call, request->path, request->options);
 
-    if (create == NULL) {
-        return;
+    if (create != NULL) {
+        create->delegation = request->delegation;
+        create->reply_with_info = true;
+        create_start(call, create);
     }
-    create->delegation = request->delegation;
-    create->reply_with_info = true;
-    if (parse_directory_options(call, create, request->options) != ALX_OK) {
-        fs_fail(call);
-        return;
-    }
-    create_start(call, create);
 }
 
 /* --- Symbolic links --- */

@@ -11,7 +11,7 @@
 struct datasets {
     struct fs_call *call;
     Alluxd__Dataset__Dataset **list;
-    size_t count, capacity;
+    size_t count;
     bool failed; /* out of memory */
 };
 
@@ -59,13 +59,13 @@ static void add_rules(struct datasets *all, const char *path, Alluxd__Dataset__D
 static void add_dataset(struct datasets *all, const char *path)
 {
     struct arena *arena = all->call->arena;
-    Alluxd__Dataset__Dataset *dataset = message_new(arena, &alluxd__dataset__dataset__descriptor);
+    Alluxd__Dataset__Dataset *dataset =
+        MESSAGE_APPEND(arena, all->list, all->count, &alluxd__dataset__dataset__descriptor);
     struct mount_view mount;
     const char *rest;
     int length;
 
-    if (dataset == NULL || all->count == all->capacity ||
-        !namespace_mount_of(all->call->master->ns, path, &mount, &rest)) {
+    if (dataset == NULL || !namespace_mount_of(all->call->master->ns, path, &mount, &rest)) {
         all->failed = true;
         return;
     }
@@ -80,15 +80,6 @@ static void add_dataset(struct datasets *all, const char *path)
                                      strcmp(rest, "/") != 0 ? rest : (length == 0 ? "/" : ""));
     add_rules(all, path, dataset);
     all->failed = all->failed || dataset->path == NULL || dataset->ufs_path == NULL;
-    all->list[all->count++] = dataset;
-}
-
-static void count_key(void *context, const char *space, const char *key, const char *value)
-{
-    (void)space;
-    (void)value;
-    *(size_t *)context += strcmp(key, CONF_ALLUXD_WORKER_CACHE_PERCENT) == 0 ||
-                          strcmp(key, CONF_ALLUXD_WORKER_CACHE_POLICY) == 0;
 }
 
 /* Return true for exactly one of a path's dataset keys. */
@@ -120,10 +111,6 @@ bool fs_add_datasets(struct fs_call *call, Alluxio__Grpc__File__GetPinnedFileIds
     struct mount_view mount;
 
     namespace_rdlock(ns);
-    namespace_keys(ns, PATH_CONF_SPACE, count_key, &all.capacity);
-    all.capacity += namespace_mount_count(ns);
-    all.list = arena_alloc(call->arena, (all.capacity + 1) * sizeof(all.list[0]));
-    all.failed = all.list == NULL;
     for (size_t i = 0; !all.failed && namespace_mount_at(ns, i, &mount); i++) {
         add_dataset(&all, mount.path);
     }

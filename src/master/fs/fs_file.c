@@ -55,22 +55,19 @@ void fs_get_new_block_id(struct fs_call *call)
 {
     const Alluxio__Grpc__File__GetNewBlockIdForFilePRequest *request = call->request;
     struct namespace_lookup found;
-    uint64_t file_id = 0;
 
     if (!fs_parse_path(call, request->path, &call->path)) {
         return;
     }
     namespace_rdlock(call->master->ns);
     enum alx_code code = look_up_file(call, &found);
-    if (code == ALX_OK) {
-        file_id = found.inode.id;
-    }
     namespace_rdunlock(call->master->ns);
     if (code != ALX_OK) {
         fs_fail(call);
         return;
     }
-    propose_block(call, file_id, request->options == NULL ? NULL : request->options->commonoptions);
+    propose_block(call, found.inode.id,
+                  request->options == NULL ? NULL : request->options->commonoptions);
 }
 
 void fs_add_block(struct fs_call *call)
@@ -222,16 +219,11 @@ static bool resolve_written_path(struct fs_call *call)
 void fs_complete_file(struct fs_call *call)
 {
     const Alluxio__Grpc__File__CompleteFilePRequest *request = call->request;
-    struct complete *complete = arena_zalloc(call->arena, sizeof(*complete));
+    struct complete *complete = fs_new_state(call, sizeof(*complete));
 
-    if (complete == NULL) {
-        fs_fail_memory(call);
+    if (complete == NULL || !resolve_written_path(call)) {
         return;
     }
-    if (!resolve_written_path(call)) {
-        return;
-    }
-    call->state = &complete->written;
     if (!parse_complete(call, complete)) {
         fs_fail(call);
         return;
@@ -304,12 +296,8 @@ static void schedule_unless_refused(struct fs_call *call)
 static enum alx_code check_scheduled(struct fs_call *call, struct scheduling *scheduling)
 {
     struct namespace_lookup found;
-    enum alx_code code = fs_lookup(call, call->path, &found);
+    enum alx_code code = fs_lookup_for(call, call->path, PERMISSION_WRITE, &found);
 
-    if (code == ALX_OK) {
-        code =
-            permission_check(&call->caller, &found.inode, PERMISSION_WRITE, call->path, &call->err);
-    }
     if (code == ALX_OK) {
         code = fs_check_writable_mount(call, &found.mount, call->path);
     }
@@ -329,13 +317,11 @@ static enum alx_code check_scheduled(struct fs_call *call, struct scheduling *sc
 
 static void schedule_fresh(struct fs_call *call)
 {
-    struct scheduling *scheduling = arena_zalloc(call->arena, sizeof(*scheduling));
+    struct scheduling *scheduling = fs_new_state(call, sizeof(*scheduling));
 
     if (scheduling == NULL) {
-        fs_fail_memory(call);
         return;
     }
-    call->state = scheduling;
     namespace_rdlock(call->master->ns);
     enum alx_code code = check_scheduled(call, scheduling);
     namespace_rdunlock(call->master->ns);

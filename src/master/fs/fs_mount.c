@@ -21,8 +21,6 @@
 #include "master/persist/persist.h"
 #include "master/ufs/fingerprint.h"
 
-#define UNPERSISTED_PAGE 512u
-
 /* --- Mount --- */
 
 struct mounting {
@@ -133,14 +131,14 @@ static enum alx_code parse_options(struct fs_call *call, struct mounting *mounti
         return alx_fail(&call->err, ALX_INVALID_ARGUMENT, "%zu options; a mount has at most %u",
                         count, LIMIT_MOUNT_OPTIONS);
     }
-    mounting->options = arena_alloc(call->arena, (count + 1) * sizeof(void *));
     mounting->warnings = arena_alloc(call->arena, (count + 2) * sizeof(void *));
-    if (mounting->options == NULL || mounting->warnings == NULL) {
+    if (mounting->warnings == NULL) {
         return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     for (size_t i = 0; i < count; i++) {
         Alluxd__Journal__MountOption *option =
-            message_new(call->arena, &alluxd__journal__mount_option__descriptor);
+            MESSAGE_APPEND(call->arena, mounting->options, mounting->option_count,
+                           &alluxd__journal__mount_option__descriptor);
 
         if (option == NULL) {
             return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
@@ -157,9 +155,7 @@ static enum alx_code parse_options(struct fs_call *call, struct mounting *mounti
             conf_check_security_setting(option->key, option->value, &call->err) != ALX_OK) {
             return call->err.code;
         }
-        mounting->options[i] = option;
     }
-    mounting->option_count = count;
     mounting->read_only = options != NULL && options->readonly;
     mounting->shared = options != NULL && options->shared;
     mounting->mount_id = random_mount_id();
@@ -341,17 +337,12 @@ static enum alx_code check_prefix(struct fs_call *call, struct ufs *ufs,
 static enum alx_code probe_ufs(struct fs_call *call, struct ufs_status *out_status)
 {
     struct mounting *mounting = call->state;
-    struct ufs_option *options =
-        arena_alloc(call->arena, (mounting->option_count + 1) * sizeof(*options));
+    struct ufs_option *options = plain_options(mounting->options, mounting->option_count);
     struct ufs *ufs = NULL;
     enum alx_code code;
 
     if (options == NULL) {
         return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    }
-    for (size_t i = 0; i < mounting->option_count; i++) {
-        options[i] = (struct ufs_option){.key = mounting->options[i]->key,
-                                         .value = mounting->options[i]->value};
     }
     code = ufs_open(mounting->ufs_uri, options, mounting->option_count, &ufs, &call->err);
     if (code == ALX_OK) {
@@ -367,6 +358,7 @@ static enum alx_code probe_ufs(struct fs_call *call, struct ufs_status *out_stat
         check_writable(call, ufs);
     }
     ufs_close(ufs);
+    free(options);
     return code;
 }
 
@@ -475,14 +467,9 @@ static void mount_fresh(struct fs_call *call)
 void fs_mount(struct fs_call *call)
 {
     const Alluxio__Grpc__File__MountPRequest *request = call->request;
-    struct mounting *mounting = arena_zalloc(call->arena, sizeof(*mounting));
+    struct mounting *mounting = fs_new_state(call, sizeof(*mounting));
 
-    if (mounting == NULL) {
-        fs_fail_memory(call);
-        return;
-    }
-    call->state = mounting;
-    if (!fs_parse_path(call, request->alluxiopath, &call->path)) {
+    if (mounting == NULL || !fs_parse_path(call, request->alluxiopath, &call->path)) {
         return;
     }
     if (!normalize_uri(text_or_empty(request->ufspath), mounting->ufs_uri,
@@ -581,30 +568,18 @@ static void updated(struct fs_call *call)
 static bool find_unpersisted(struct master *master, uint64_t root_id,
                              char out_path[PATH_BUFFER_BYTES])
 {
-    uint64_t ids[UNPERSISTED_PAGE], after = 0;
-    size_t count;
+    struct set_walk walk = {.set = NAMESPACE_TO_BE_PERSISTED};
+    struct memory_read read = {0};
+    bool below = false;
 
-    do {
-        namespace_rdlock(master->ns);
-        count =
-            namespace_set_ids(master->ns, NAMESPACE_TO_BE_PERSISTED, after, ids, UNPERSISTED_PAGE);
-        namespace_rdunlock(master->ns);
-        for (size_t i = 0; i < count; i++) {
-            struct memory_read read = {0};
-            bool below;
-
-            do {
-                memory_read_begin(&read, master->ns);
-                below = namespace_is_below(master->ns, ids[i], root_id) &&
-                        namespace_path(master->ns, ids[i], out_path);
-            } while (memory_read_retry(&read));
-            if (below) {
-                return true;
-            }
-            after = ids[i];
-        }
-    } while (count == UNPERSISTED_PAGE);
-    return false;
+    while (!below && set_walk_next(&walk, master->ns)) {
+        do {
+            memory_read_begin(&read, master->ns);
+            below = namespace_is_below(master->ns, walk.id, root_id) &&
+                    namespace_path(master->ns, walk.id, out_path);
+        } while (memory_read_retry(&read));
+    }
+    return below;
 }
 
 /* Unmount unless files await persistence. Clients retry long enough for most to be persisted. */
@@ -634,15 +609,10 @@ static void unmount_if_persisted(struct fs_call *call)
 void fs_unmount(struct fs_call *call)
 {
     const Alluxio__Grpc__File__UnmountPRequest *request = call->request;
-    struct mounting *mounting = arena_zalloc(call->arena, sizeof(*mounting));
+    struct mounting *mounting = fs_new_state(call, sizeof(*mounting));
     struct mount_view view;
 
-    if (mounting == NULL) {
-        fs_fail_memory(call);
-        return;
-    }
-    call->state = mounting;
-    if (!fs_parse_path(call, request->alluxiopath, &call->path)) {
+    if (mounting == NULL || !fs_parse_path(call, request->alluxiopath, &call->path)) {
         return;
     }
     namespace_rdlock(call->master->ns);
@@ -720,14 +690,12 @@ static void update_waiting(struct fs_call *call)
 void fs_update_mount(struct fs_call *call)
 {
     const Alluxio__Grpc__File__UpdateMountPRequest *request = call->request;
-    struct mounting *mounting = arena_zalloc(call->arena, sizeof(*mounting));
+    struct mounting *mounting = fs_new_state(call, sizeof(*mounting));
     struct mount_view view;
 
     if (mounting == NULL) {
-        fs_fail_memory(call);
         return;
     }
-    call->state = mounting;
     if (parse_options(call, mounting, request->options) != ALX_OK) {
         fs_fail(call);
         return;
@@ -804,7 +772,6 @@ static bool fill_ufs_info(struct fs_call *call, const struct mount_view *view,
 {
     Alluxio__Grpc__File__MountPOptions *options =
         message_new(call->arena, &alluxio__grpc__file__mount_poptions__descriptor);
-    size_t count = view->info->n_options;
 
     if (options == NULL) {
         return false;
@@ -814,22 +781,21 @@ static bool fill_ufs_info(struct fs_call *call, const struct mount_view *view,
     options->has_readonly = options->has_shared = 1;
     options->readonly = view->read_only;
     options->shared = view->shared;
-    options->properties = arena_alloc(call->arena, (count + 1) * sizeof(void *));
-    for (size_t i = 0; options->properties != NULL && i < count; i++) {
-        Alluxio__Grpc__File__MountPOptions__PropertiesEntry *entry = message_new(
-            call->arena, &alluxio__grpc__file__mount_poptions__properties_entry__descriptor);
+    for (size_t i = 0; i < view->info->n_options; i++) {
+        Alluxio__Grpc__File__MountPOptions__PropertiesEntry *entry =
+            MESSAGE_APPEND(call->arena, options->properties, options->n_properties,
+                           &alluxio__grpc__file__mount_poptions__properties_entry__descriptor);
 
         if (entry == NULL) {
             return false;
         }
         entry->key = arena_strdup(call->arena, text_or_empty(view->info->options[i]->key));
         entry->value = arena_strdup(call->arena, text_or_empty(view->info->options[i]->value));
-        options->properties[options->n_properties++] = entry;
         if (entry->key == NULL || entry->value == NULL) {
             return false;
         }
     }
-    return info->uri != NULL && options->properties != NULL;
+    return info->uri != NULL;
 }
 
 /* An RPC_CALLER_SERVER method: the reply contains the credentials of the mount. */

@@ -11,13 +11,11 @@
 static bool fill_properties(struct fs_call *call, const struct mount_view *view,
                             Alluxio__Grpc__File__MountPointInfo *info)
 {
-    size_t count = view->info->n_options;
-
-    info->properties = arena_alloc(call->arena, (count + 1) * sizeof(void *));
-    for (size_t i = 0; info->properties != NULL && i < count; i++) {
+    for (size_t i = 0; i < view->info->n_options; i++) {
         const Alluxd__Journal__MountOption *option = view->info->options[i];
-        Alluxio__Grpc__File__MountPointInfo__PropertiesEntry *entry = message_new(
-            call->arena, &alluxio__grpc__file__mount_point_info__properties_entry__descriptor);
+        Alluxio__Grpc__File__MountPointInfo__PropertiesEntry *entry =
+            MESSAGE_APPEND(call->arena, info->properties, info->n_properties,
+                           &alluxio__grpc__file__mount_point_info__properties_entry__descriptor);
 
         if (entry == NULL) {
             return false;
@@ -30,22 +28,21 @@ static bool fill_properties(struct fs_call *call, const struct mount_view *view,
         if (entry->key == NULL || entry->value == NULL) {
             return false;
         }
-        info->properties[info->n_properties++] = entry;
     }
-    return info->properties != NULL;
+    return true;
 }
 
-static Alluxio__Grpc__File__GetMountTablePResponse__MountPointsEntry *
-mount_entry(struct fs_call *call, const struct mount_view *view)
+static bool add_mount(struct fs_call *call, const struct mount_view *view,
+                      Alluxio__Grpc__File__GetMountTablePResponse *reply)
 {
-    Alluxio__Grpc__File__GetMountTablePResponse__MountPointsEntry *entry = message_new(
-        call->arena,
+    Alluxio__Grpc__File__GetMountTablePResponse__MountPointsEntry *entry = MESSAGE_APPEND(
+        call->arena, reply->mountpoints, reply->n_mountpoints,
         &alluxio__grpc__file__get_mount_table_presponse__mount_points_entry__descriptor);
     Alluxio__Grpc__File__MountPointInfo *info =
         message_new(call->arena, &alluxio__grpc__file__mount_point_info__descriptor);
 
     if (entry == NULL || info == NULL) {
-        return NULL;
+        return false;
     }
     entry->key = arena_strdup(call->arena, view->path);
     entry->value = info;
@@ -56,9 +53,7 @@ mount_entry(struct fs_call *call, const struct mount_view *view)
     info->shared = view->shared;
     info->mountid = view->id;
     return entry->key != NULL && info->ufsuri != NULL && info->ufstype != NULL &&
-                   fill_properties(call, view, info)
-               ? entry
-               : NULL;
+           fill_properties(call, view, info);
 }
 
 static void query_space(struct fs_call *call, Alluxio__Grpc__File__GetMountTablePResponse *reply)
@@ -89,14 +84,11 @@ static void mount_table_waiting(struct fs_call *call)
         ALLUXIO__GRPC__FILE__GET_MOUNT_TABLE_PRESPONSE__INIT;
     struct namespace *ns = call->master->ns;
     struct mount_view view;
-    bool whole;
+    bool whole = true;
 
     namespace_rdlock(ns);
-    reply.mountpoints = arena_alloc(call->arena, (namespace_mount_count(ns) + 1) * sizeof(void *));
-    whole = reply.mountpoints != NULL;
     for (size_t i = 0; whole && namespace_mount_at(ns, i, &view); i++) {
-        reply.mountpoints[i] = mount_entry(call, &view);
-        whole = reply.mountpoints[reply.n_mountpoints++] != NULL;
+        whole = add_mount(call, &view, &reply);
     }
     namespace_rdunlock(ns);
     if (!whole) {

@@ -154,11 +154,7 @@ static void exists_fresh(struct fs_call *call)
     reply.has_exists = 1;
     reply.exists = code == ALX_OK && found.found;
     namespace_rdunlock(call->master->ns);
-    if (code != ALX_OK) {
-        fs_fail(call);
-        return;
-    }
-    fs_reply(call, &reply.base);
+    fs_finish(call, code, &reply.base);
 }
 
 void fs_exists(struct fs_call *call)
@@ -223,12 +219,8 @@ void fs_get_file_path(struct fs_call *call)
     uint64_t newest = request->grown ? namespace_grown_into(call->master->ns, id) : 0;
     enum alx_code code = fs_path_of_id(call, newest != 0 ? newest : id, path);
     namespace_rdunlock(call->master->ns);
-    if (code != ALX_OK) {
-        fs_fail(call);
-        return;
-    }
     reply.path = path;
-    fs_reply(call, &reply.base);
+    fs_finish(call, code, &reply.base);
 }
 
 void fs_get_writer(struct fs_call *call)
@@ -509,15 +501,13 @@ static void partial_fresh(struct fs_call *call)
 
 static void partial_begin(struct fs_call *call, const char *path, struct partial asked)
 {
-    struct partial *state = arena_alloc(call->arena, sizeof(*state));
+    struct partial *state = fs_new_state(call, sizeof(*state));
 
-    if (state == NULL) {
-        fs_fail_memory(call);
-        return;
+    if (state != NULL) {
+        *state = asked;
+        fs_list_fresh(call, path, asked.options == NULL ? NULL : asked.options->options,
+                      partial_fresh);
     }
-    *state = asked;
-    call->state = state;
-    fs_list_fresh(call, path, asked.options == NULL ? NULL : asked.options->options, partial_fresh);
 }
 
 void fs_list_status_partial(struct fs_call *call)

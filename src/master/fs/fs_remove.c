@@ -784,17 +784,12 @@ static void find_copy(struct fs_call *call)
 void fs_remove(struct fs_call *call)
 {
     const Alluxio__Grpc__File__DeletePRequest *request = call->request;
-    struct removal *removal = arena_zalloc(call->arena, sizeof(*removal));
+    struct removal *removal = fs_new_state(call, sizeof(*removal));
 
-    if (removal == NULL) {
-        fs_fail_memory(call);
-        return;
-    }
-    if (!fs_parse_path(call, request->path, &call->path)) {
+    if (removal == NULL || !fs_parse_path(call, request->path, &call->path)) {
         return;
     }
     removal->options = options_of(call);
-    call->state = removal;
     if (removal->options->deletemountpoint && mount_below(call) != 0) {
         fs_run_in(call, call->master->lists, unmount_then_remove);
         return;

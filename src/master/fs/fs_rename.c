@@ -844,19 +844,15 @@ static void start_rename(struct fs_call *call, const char *from, const char *to,
                          const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common,
                          struct rename_how how)
 {
-    struct renaming *renaming = arena_zalloc(call->arena, sizeof(*renaming));
+    struct renaming *renaming = fs_new_state(call, sizeof(*renaming));
 
-    if (renaming == NULL) {
-        fs_fail_memory(call);
-        return;
-    }
-    call->state = renaming;
-    renaming->common = common;
-    renaming->how = how;
-    if (!fs_parse_path(call, from, &call->path) || !fs_parse_path(call, to, &renaming->to)) {
+    if (renaming == NULL || !fs_parse_path(call, from, &call->path) ||
+        !fs_parse_path(call, to, &renaming->to)) {
         return;
     }
     call->target = renaming->to;
+    renaming->common = common;
+    renaming->how = how;
     renaming->freshness = fs_freshness_of(call, SYNC_SELF, common, NULL);
     renaming->freshness.load = SYNC_LOAD_ONCE;
     fs_freshen(call, call->path, renaming->freshness, source_fresh);

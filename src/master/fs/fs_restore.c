@@ -118,13 +118,11 @@ static enum alx_code check_request(struct fs_call *call, struct restore *restore
 void fs_restore_file(struct fs_call *call)
 {
     const Alluxd__Posix__RestoreFilePRequest *request = call->request;
-    struct restore *restore = arena_alloc(call->arena, sizeof(*restore));
+    struct restore *restore = fs_new_state(call, sizeof(*restore));
 
     if (restore == NULL) {
-        fs_fail_memory(call);
         return;
     }
-    call->state = restore;
     namespace_rdlock(call->master->ns);
     bool repeated = fs_done_before(call, fs_common_of(call, request->operation_id));
     enum alx_code code = repeated ? ALX_OK : check_request(call, restore);

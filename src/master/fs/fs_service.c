@@ -12,75 +12,38 @@
 
 /* --- GetPinnedFileIds --- */
 
-#define PAGE 1024u
 #define OPT_ATTRS_BYTES (1u << 20)
 
 /* Ids of one set, appended to a growing array. False: out of memory. */
 static bool append_set(struct fs_call *call, enum namespace_set set, struct buf *ids)
 {
-    uint64_t page[PAGE], after = 0;
-    size_t count;
+    struct set_walk walk = {.set = set};
+    bool good = true;
 
-    do {
-        namespace_rdlock(call->master->ns);
-        count = namespace_set_ids(call->master->ns, set, after, page, PAGE);
-        namespace_rdunlock(call->master->ns);
-        if (!buf_append(ids, page, count * sizeof(page[0]))) {
-            return false;
-        }
-        after = count > 0 ? page[count - 1] : after;
-    } while (count == PAGE);
-    return true;
-}
-
-/* Return true if the file has a minimum replication. Pinned files are in the reply already. */
-static bool has_minimum(struct fs_call *call, uint64_t file_id, struct arena *arena)
-{
-    struct memory_read read = {0};
-    struct inode_view inode;
-    bool has;
-
-    do {
-        const Alluxd__Journal__OptionalAttrs *opt_attrs = NULL;
-
-        arena_reset(arena);
-        memory_read_begin(&read, call->master->ns);
-        if (namespace_get(call->master->ns, file_id, &inode) && inode.has_replication &&
-            !inode.pinned) {
-            opt_attrs = namespace_opt_attrs(&inode, arena);
-        }
-        has = opt_attrs != NULL && opt_attrs->replication_min > 0;
-    } while (memory_read_retry(&read));
-    return has;
-}
-
-/* Append the files that have a minimum replication. */
-static bool append_replicated(struct fs_call *call, struct buf *ids)
-{
-    struct arena *arena = arena_new(OPT_ATTRS_BYTES);
-    struct buf all = {0};
-    bool good = arena != NULL && append_set(call, NAMESPACE_REPLICATION, &all);
-    const uint64_t *each = (const void *)all.data;
-
-    for (size_t i = 0; good && i < all.length_bytes / sizeof(*each); i++) {
-        good = !has_minimum(call, each[i], arena) || buf_append(ids, &each[i], sizeof(each[i]));
+    while (good && set_walk_next(&walk, call->master->ns)) {
+        good = buf_append(ids, &walk.id, sizeof(walk.id));
     }
-    buf_deinit(&all);
-    arena_free(arena);
     return good;
 }
 
-static int64_t namespace_made_ms(struct namespace *ns)
+/* Append the files that have a minimum replication. Pinned files are in the reply already. */
+static bool append_replicated(struct fs_call *call, struct buf *ids)
 {
-    struct memory_read read = {0};
-    struct inode_view root;
-    int64_t made_ms;
+    struct arena *arena = arena_new(OPT_ATTRS_BYTES);
+    struct set_walk walk = {.set = NAMESPACE_REPLICATION};
+    bool good = arena != NULL;
 
-    do {
-        memory_read_begin(&read, ns);
-        made_ms = namespace_get(ns, INODE_ROOT_ID, &root) ? root.creation_ms : 0;
-    } while (memory_read_retry(&read));
-    return made_ms;
+    while (good && set_walk_next(&walk, call->master->ns)) {
+        struct inode_view file;
+        const Alluxd__Journal__OptionalAttrs *opt_attrs =
+            memory_read_attrs(call->master->ns, walk.id, arena, &file);
+
+        if (opt_attrs != NULL && !file.pinned && opt_attrs->replication_min > 0) {
+            good = buf_append(ids, &walk.id, sizeof(walk.id));
+        }
+    }
+    arena_free(arena);
+    return good;
 }
 
 /* Pinned files, and those whose only copy is in the cache until they are persisted. */
@@ -89,11 +52,13 @@ static void get_pinned_file_ids(struct fs_call *call)
     Alluxio__Grpc__File__GetPinnedFileIdsPResponse reply =
         ALLUXIO__GRPC__FILE__GET_PINNED_FILE_IDS_PRESPONSE__INIT;
     struct journal_status status;
+    struct inode_view root;
     struct buf ids = {0};
 
     journal_status(call->master->journal, &status);
     reply.cluster_id = status.cluster_id;
-    reply.namespace_ms = namespace_made_ms(call->master->ns);
+    reply.namespace_ms =
+        memory_read_inode(call->master->ns, INODE_ROOT_ID, &root) ? root.creation_ms : 0;
     reply.has_namespace_ms = reply.namespace_ms != 0;
     if (!append_set(call, NAMESPACE_PINNED, &ids) || !append_replicated(call, &ids) ||
         !append_set(call, NAMESPACE_TO_BE_PERSISTED, &ids) || !fs_add_datasets(call, &reply)) {
@@ -109,19 +74,6 @@ static void get_pinned_file_ids(struct fs_call *call)
 
 /* --- FindPersisted --- */
 
-static bool is_persisted(struct namespace *ns, uint64_t file_id)
-{
-    struct memory_read read = {0};
-    struct inode_view inode;
-    bool persisted;
-
-    do {
-        memory_read_begin(&read, ns);
-        persisted = namespace_get(ns, file_id, &inode) && inode.persistence == INODE_PERSISTED;
-    } while (memory_read_retry(&read));
-    return persisted;
-}
-
 /* Runs in a pool, since the namespace may be on disk. */
 static void find_persisted_now(struct fs_call *call)
 {
@@ -134,7 +86,10 @@ static void find_persisted_now(struct fs_call *call)
         return;
     }
     for (size_t i = 0; i < request->n_file_ids; i++) {
-        if (is_persisted(call->master->ns, (uint64_t)request->file_ids[i])) {
+        struct inode_view file;
+
+        if (memory_read_inode(call->master->ns, (uint64_t)request->file_ids[i], &file) &&
+            file.persistence == INODE_PERSISTED) {
             reply.file_ids[reply.n_file_ids++] = request->file_ids[i];
         }
     }
@@ -145,11 +100,8 @@ static void drain_now(struct fs_call *call)
 {
     Alluxd__Posix__FindPersistedPResponse reply = ALLUXD__POSIX__FIND_PERSISTED_PRESPONSE__INIT;
 
-    if (unpersisted_drain(call->master, call->request, call->arena, &reply, &call->err) != ALX_OK) {
-        fs_fail(call);
-        return;
-    }
-    fs_reply(call, &reply.base);
+    fs_finish(call, unpersisted_drain(call->master, call->request, call->arena, &reply, &call->err),
+              &reply.base);
 }
 
 static void find_persisted(struct fs_call *call)

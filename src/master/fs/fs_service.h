@@ -113,6 +113,9 @@ ALX_MUST_USE enum alx_code fs_persist_below(struct fs_call *call, uint64_t id);
 void fs_set_attribute(struct fs_call *call);
 void fs_set_acl(struct fs_call *call);
 void fs_set_times(struct fs_call *call);
+/* Append to a list of MESSAGE_APPEND(), borrowing @name and @value. False: out of memory. */
+ALX_MUST_USE bool fs_add_xattr(struct fs_call *call, Alluxd__Journal__Xattr ***xattrs,
+                               size_t *count, const char *name, ProtobufCBinaryData value);
 /* fs_mount.c */
 /* Check that the caller may make, update or remove a mount like @info. PERMISSION_DENIED if not. */
 enum alx_code fs_check_mount_policy(struct fs_call *call, const Alluxd__Journal__MountInfo *info);

@@ -250,13 +250,12 @@ static void drop_duplicate(struct fs_call *call)
 void fs_place_file(struct fs_call *call)
 {
     const Alluxd__Posix__PlaceFilePRequest *request = call->request;
-    struct fs_written *written = arena_zalloc(call->arena, sizeof(*written));
+    struct fs_written *written = fs_new_state(call, sizeof(*written));
     struct inode_view inode;
     char path[PATH_BUFFER_BYTES];
     bool found;
 
     if (written == NULL) {
-        fs_fail_memory(call);
         return;
     }
     namespace_rdlock(call->master->ns);
@@ -273,7 +272,6 @@ void fs_place_file(struct fs_call *call)
     written->file_id = inode.id;
     written->has_length = true;
     written->length_bytes = (uint64_t)request->length;
-    call->state = written;
     if (!call->changing) {
         call->path = arena_strdup(call->arena, path);
         if (call->path == NULL) {

@@ -16,6 +16,7 @@
 #include "common/base/messages.h"
 #include "master/access/conf_updates.h"
 #include "master/fs/fs_service.h"
+#include "master/metastore/id_stack.h"
 #include "master/sync/ufs_sync.h"
 
 #define KEY_SPACE "watching clients"
@@ -94,19 +95,10 @@ struct poll_state {
 static bool fill_changes(struct fs_call *call, const struct list_node *events,
                          Alluxd__Posix__WatchChangesPResponse *out)
 {
-    size_t count = 0;
-
-    list_for_each (at, events) {
-        count++;
-    }
-    out->changes = arena_alloc(call->arena, (count + 1) * sizeof(out->changes[0]));
-    if (out->changes == NULL) {
-        return false;
-    }
     list_for_each (at, events) {
         const struct watch_event *one = container_of(at, struct watch_event, link);
-        Alluxd__Posix__WatchedChange *change =
-            message_new(call->arena, &alluxd__posix__watched_change__descriptor);
+        Alluxd__Posix__WatchedChange *change = MESSAGE_APPEND(
+            call->arena, out->changes, out->n_changes, &alluxd__posix__watched_change__descriptor);
 
         if (change == NULL) {
             return false;
@@ -117,7 +109,6 @@ static bool fill_changes(struct fs_call *call, const struct list_node *events,
         change->renamed = one->renamed;
         change->below = one->below;
         change->grows = one->grows;
-        out->changes[out->n_changes++] = change;
     }
     return true;
 }
@@ -268,31 +259,19 @@ void fs_watch_stop(struct fs_watch *watch)
     free(watch);
 }
 
-struct clients {
-    uint64_t *ids;
-    size_t count, capacity;
-};
-
 static void note_client(void *context, const char *space, const char *key, const char *value)
 {
-    struct clients *clients = context;
+    struct id_stack *clients = context;
 
     (void)space;
     (void)value;
-    if (clients->count == clients->capacity) {
-        size_t capacity = clients->capacity * 2 + 64;
-        uint64_t *ids = realloc(clients->ids, capacity * sizeof(*ids));
-
-        ALX_ASSERT(ids != NULL); /* a dropped client would miss invalidations */
-        clients->ids = ids;
-        clients->capacity = capacity;
-    }
-    clients->ids[clients->count++] = strtoull(key, NULL, 16);
+    id_stack_push(clients, strtoull(key, NULL, 16));
+    ALX_ASSERT(!clients->failed); /* a dropped client would miss invalidations */
 }
 
 void fs_watch_lead(struct master *master)
 {
-    struct clients clients = {0};
+    struct id_stack clients = {0};
 
     namespace_rdlock(master->ns);
     namespace_keys(master->ns, KEY_SPACE, note_client, &clients);

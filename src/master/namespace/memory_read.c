@@ -31,3 +31,45 @@ bool memory_read_retry(struct memory_read *read)
     }
     return false;
 }
+
+bool memory_read_inode(struct namespace *ns, uint64_t id, struct inode_view *out)
+{
+    struct memory_read read = {0};
+    bool found;
+
+    do {
+        memory_read_begin(&read, ns);
+        found = namespace_get(ns, id, out);
+    } while (memory_read_retry(&read));
+    return found;
+}
+
+const Alluxd__Journal__OptionalAttrs *memory_read_attrs(struct namespace *ns, uint64_t id,
+                                                        struct arena *arena, struct inode_view *out)
+{
+    const Alluxd__Journal__OptionalAttrs *opt_attrs;
+    struct memory_read read = {0};
+
+    do {
+        arena_reset(arena);
+        memory_read_begin(&read, ns);
+        opt_attrs = namespace_get(ns, id, out) ? namespace_opt_attrs(out, arena) : NULL;
+    } while (memory_read_retry(&read));
+    return opt_attrs;
+}
+
+bool set_walk_next(struct set_walk *walk, struct namespace *ns)
+{
+    if (walk->at == walk->count) {
+        walk->at = 0;
+        namespace_rdlock(ns);
+        walk->count = namespace_set_ids(ns, walk->set, walk->id, walk->page,
+                                        sizeof(walk->page) / sizeof(walk->page[0]));
+        namespace_rdunlock(ns);
+    }
+    if (walk->count == 0) {
+        return false;
+    }
+    walk->id = walk->page[walk->at++];
+    return true;
+}

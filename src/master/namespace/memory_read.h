@@ -37,4 +37,25 @@ static inline bool memory_read_missed(const struct memory_read *read)
 /* Unlock. Returns true if the caller must retry; otherwise @read may be reused. */
 bool memory_read_retry(struct memory_read *read);
 
+/* --- Complete reads. The caller does not hold the namespace lock. --- */
+
+/* namespace_get() as a memory-only read. Use only the numbers and flags of @out: its pointers are
+ * stale. Sets the namespace_watch() flag if the read fails. */
+bool memory_read_inode(struct namespace *ns, uint64_t id, struct inode_view *out);
+/* The same, but reset @arena and return the inode's optional attributes in it. Returns NULL if there
+ * is no such inode, or if out of memory. */
+const Alluxd__Journal__OptionalAttrs *
+memory_read_attrs(struct namespace *ns, uint64_t id, struct arena *arena, struct inode_view *out);
+
+/* An iterator over the ids of a set, which may change meanwhile. Set @set and zero the rest. */
+struct set_walk {
+    enum namespace_set set;
+    uint64_t id; /* the current one */
+    /* Private. */
+    size_t at, count;
+    uint64_t page[512];
+};
+/* Advance walk->id. Returns false at the end. Not for NAMESPACE_TTL, which needs disk reads. */
+bool set_walk_next(struct set_walk *walk, struct namespace *ns);
+
 #endif

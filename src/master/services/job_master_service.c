@@ -255,7 +255,7 @@ struct files {
     struct fs_call *call;
     const Alluxd__Jobs__Job *job;
     Alluxio__Grpc__Job__JobStatusBlock **blocks;
-    size_t count, capacity;
+    size_t count;
     size_t count_max; /* failed plus finished files */
     unsigned page;    /* files visited in this lock hold */
     bool no_memory;
@@ -264,21 +264,11 @@ struct files {
 static bool add_file(struct files *files, const char *path, bool failed)
 {
     struct arena *arena = files->call->arena;
-    Alluxio__Grpc__Job__JobStatusBlock *block =
-        message_new(arena, &alluxio__grpc__job__job_status_block__descriptor);
+    Alluxio__Grpc__Job__JobStatusBlock *block = MESSAGE_APPEND(
+        arena, files->blocks, files->count, &alluxio__grpc__job__job_status_block__descriptor);
     char *own = arena_strdup(arena, path);
 
-    if (files->count == files->capacity) {
-        size_t capacity = files->capacity == 0 ? 64 : 2 * files->capacity;
-        Alluxio__Grpc__Job__JobStatusBlock **more = arena_alloc(arena, capacity * sizeof(*more));
-
-        if (more != NULL && files->count > 0) {
-            memcpy(more, files->blocks, files->count * sizeof(*more));
-        }
-        files->blocks = more;
-        files->capacity = capacity;
-    }
-    if (block == NULL || own == NULL || files->blocks == NULL) {
+    if (block == NULL || own == NULL) {
         files->no_memory = true;
         return false;
     }
@@ -287,7 +277,6 @@ static bool add_file(struct files *files, const char *path, bool failed)
     block->jobstatus = failed ? STATUS(FAILED) : STATUS(COMPLETED);
     block->filepath = failed ? (char *)(uintptr_t) "" : own;
     block->filepathfailed = failed ? own : (char *)(uintptr_t) "";
-    files->blocks[files->count++] = block;
     return true;
 }
 
@@ -536,26 +525,21 @@ static void job_get_workers(struct fs_call *call)
         fs_fail(call);
         return;
     }
-    reply.workerhealths = arena_alloc(call->arena, (count + 1) * sizeof(*reply.workerhealths));
-    while (reply.workerhealths != NULL && reply.n_workerhealths < count) {
-        const Alluxio__Grpc__Block__WorkerInfo *worker = workers[reply.n_workerhealths];
+    for (size_t i = 0; i < count; i++) {
+        const Alluxio__Grpc__Block__WorkerInfo *worker = workers[i];
         Alluxio__Grpc__Job__JobWorkerHealth *health =
-            message_new(call->arena, &alluxio__grpc__job__job_worker_health__descriptor);
+            MESSAGE_APPEND(call->arena, reply.workerhealths, reply.n_workerhealths,
+                           &alluxio__grpc__job__job_worker_health__descriptor);
 
         if (health == NULL) {
-            reply.workerhealths = NULL;
-            break;
+            fs_fail_memory(call);
+            return;
         }
         health->has_workerid = health->has_lastupdated = true;
         health->workerid = worker->id;
         health->lastupdated =
             clock_wall_ms(call->master->clock) - (int64_t)worker->lastcontactsec * 1000;
         health->hostname = worker->address == NULL ? NULL : worker->address->host;
-        reply.workerhealths[reply.n_workerhealths++] = health;
-    }
-    if (reply.workerhealths == NULL) {
-        fs_fail_memory(call);
-        return;
     }
     fs_reply(call, &reply.base);
 }

@@ -43,10 +43,10 @@ static bool fill_workers(struct master *master, struct arena *arena,
     if (block_master_workers(master->blocks, &filter, arena, &workers, &count, &err) != ALX_OK) {
         return false;
     }
-    info->workeraddresses = arena_alloc(arena, (count + 1) * sizeof(info->workeraddresses[0]));
-    for (size_t i = 0; info->workeraddresses != NULL && i < count; i++) {
+    for (size_t i = 0; i < count; i++) {
         Alluxio__Grpc__NetAddress *address =
-            message_new(arena, &alluxio__grpc__net_address__descriptor);
+            MESSAGE_APPEND(arena, info->workeraddresses, info->n_workeraddresses,
+                           &alluxio__grpc__net_address__descriptor);
 
         if (address == NULL) {
             return false;
@@ -54,9 +54,8 @@ static bool fill_workers(struct master *master, struct arena *arena,
         address->host = workers[i]->address->host;
         address->has_rpcport = 1;
         address->rpcport = workers[i]->address->rpcport;
-        info->workeraddresses[info->n_workeraddresses++] = address;
     }
-    return info->workeraddresses != NULL;
+    return true;
 }
 
 /* Fill in the configured RPC addresses of the masters, or else this master's. */
@@ -69,10 +68,10 @@ static bool fill_masters(struct master *master, struct arena *arena,
 
     list = count == 0 ? &self : list;
     count = count == 0 ? 1 : count;
-    info->masteraddresses = arena_alloc(arena, count * sizeof(info->masteraddresses[0]));
-    for (size_t i = 0; info->masteraddresses != NULL && i < count; i++) {
+    for (size_t i = 0; i < count; i++) {
         Alluxio__Grpc__NetAddress *address =
-            message_new(arena, &alluxio__grpc__net_address__descriptor);
+            MESSAGE_APPEND(arena, info->masteraddresses, info->n_masteraddresses,
+                           &alluxio__grpc__net_address__descriptor);
         const char *colon = list[i] == NULL ? NULL : strrchr(list[i], ':');
 
         if (address == NULL || colon == NULL) {
@@ -81,9 +80,8 @@ static bool fill_masters(struct master *master, struct arena *arena,
         address->host = arena_strndup(arena, list[i], (size_t)(colon - list[i]));
         address->has_rpcport = 1;
         address->rpcport = (int32_t)strtol(colon + 1, NULL, 10);
-        info->masteraddresses[info->n_masteraddresses++] = address;
     }
-    return info->masteraddresses != NULL;
+    return true;
 }
 
 static void get_master_info(struct master *master, struct rpc_call *call, const void *request)

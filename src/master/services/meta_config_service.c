@@ -19,53 +19,12 @@
 
 #define HASH_BYTES CONF_UPDATES_HASH_BYTES
 
-/* Grow a list of pointers to fit one more. If out of memory, return it unchanged. */
-static void *grow_list(struct arena *arena, void *list, size_t count, size_t *capacity)
-{
-    void *grown;
-
-    if (count < *capacity ||
-        (grown = arena_alloc(arena, (2 * count + 16) * sizeof(void *))) == NULL) {
-        return list;
-    }
-    if (count > 0) {
-        memcpy(grown, list, count * sizeof(void *));
-    }
-    *capacity = 2 * count + 16;
-    return grown;
-}
-
 /* --- Lists of properties --- */
 
 struct properties {
-    struct arena *arena;
-    Alluxio__Grpc__ConfigProperty **list;
-    size_t count, capacity;
+    struct property_list kept;
     bool for_client; /* raw values to be merged */
-    bool failed;     /* out of memory */
 };
-
-static void add_property(struct properties *all, const char *name, const char *value,
-                         const char *source)
-{
-    Alluxio__Grpc__ConfigProperty *property =
-        message_new(all->arena, &alluxio__grpc__config_property__descriptor);
-
-    all->list = grow_list(all->arena, all->list, all->count, &all->capacity);
-    if (property == NULL || all->count == all->capacity) {
-        all->failed = true;
-        return;
-    }
-    property->name = arena_strdup(all->arena, name);
-    property->source = arena_strdup(all->arena, source);
-    property->value = value == NULL ? NULL : arena_strdup(all->arena, value);
-    if (property->name == NULL || property->source == NULL ||
-        (value != NULL && property->value == NULL)) {
-        all->failed = true;
-        return;
-    }
-    all->list[all->count++] = property;
-}
 
 /* Return true if @key identifies this host, and so would be wrong on another. */
 static bool names_this_machine(const char *key)
@@ -91,14 +50,14 @@ static void visit_property(void *context, const char *key, const char *value,
         return; /* always added by get_configuration() */
     }
     if (!all->for_client) {
-        add_property(all, key, value, source_text);
+        property_list_add(&all->kept, key, value, source_text);
         return;
     }
     property = conf_property_find(key);
     if (property != NULL && value != NULL && (property->scope & CONF_SCOPE_CLIENT) != 0 &&
         (property->flags & CONF_FLAG_NOT_IN_SITE_FILE) == 0 && !conf_key_is_credential(key) &&
         strcmp(source_text, "DEFAULT") != 0 && !names_this_machine(key)) {
-        add_property(all, key, value, source_text);
+        property_list_add(&all->kept, key, value, source_text);
     }
 }
 
@@ -107,40 +66,35 @@ static void visit_property(void *context, const char *key, const char *value,
 struct path_confs {
     struct arena *arena;
     Alluxio__Grpc__Meta__GetConfigurationPResponse__PathConfigsEntry **list;
-    size_t count, capacity;
-    struct properties current; /* properties of the last path */
+    size_t count;
+    struct property_list current; /* properties of the last path */
     bool failed;
 };
 
 /* Finish the last path's entry. */
 static void close_path(struct path_confs *all)
 {
-    if (all->count > 0) {
+    if (all->count > 0 && !all->failed) {
         all->list[all->count - 1]->value->properties = all->current.list;
         all->list[all->count - 1]->value->n_properties = all->current.count;
     }
     all->failed = all->failed || all->current.failed;
-    all->current = (struct properties){.arena = all->arena};
+    all->current = (struct property_list){.arena = all->arena};
 }
 
 static void open_path(struct path_confs *all, const char *path)
 {
-    Alluxio__Grpc__Meta__GetConfigurationPResponse__PathConfigsEntry *entry = message_new(
-        all->arena,
-        &alluxio__grpc__meta__get_configuration_presponse__path_configs_entry__descriptor);
+    Alluxio__Grpc__Meta__GetConfigurationPResponse__PathConfigsEntry *entry;
 
     close_path(all);
-    all->list = grow_list(all->arena, all->list, all->count, &all->capacity);
+    entry = MESSAGE_APPEND(
+        all->arena, all->list, all->count,
+        &alluxio__grpc__meta__get_configuration_presponse__path_configs_entry__descriptor);
     if (entry != NULL) {
         entry->key = arena_strdup(all->arena, path);
         entry->value = message_new(all->arena, &alluxio__grpc__meta__config_properties__descriptor);
     }
-    if (all->count == all->capacity || entry == NULL || entry->key == NULL ||
-        entry->value == NULL) {
-        all->failed = true;
-        return;
-    }
-    all->list[all->count++] = entry;
+    all->failed |= entry == NULL || entry->key == NULL || entry->value == NULL;
 }
 
 static void visit_path_key(void *context, const char *space, const char *key, const char *value)
@@ -155,7 +109,7 @@ static void visit_path_key(void *context, const char *space, const char *key, co
         open_path(all, path);
     }
     if (!all->failed) {
-        add_property(&all->current, key, value, "PATH_DEFAULT");
+        property_list_add(&all->current, key, value, "PATH_DEFAULT");
     }
 }
 
@@ -163,7 +117,7 @@ static void visit_path_key(void *context, const char *space, const char *key, co
  * memory. */
 static bool collect_paths(struct master *master, struct path_confs *all, char out_hash[HASH_BYTES])
 {
-    all->current = (struct properties){.arena = all->arena};
+    all->current = (struct property_list){.arena = all->arena};
     namespace_rdlock(master->ns);
     namespace_keys(master->ns, PATH_CONF_SPACE, visit_path_key, all);
     conf_updates_hash_paths(master->ns, out_hash);
@@ -178,7 +132,7 @@ static void get_configuration(struct master *master, struct rpc_call *call, cons
 {
     const Alluxio__Grpc__Meta__GetConfigurationPOptions *wire = request;
     struct arena *arena = rpc_call_arena(call);
-    struct properties properties = {.arena = arena};
+    struct properties properties = {.kept.arena = arena};
     struct path_confs paths = {.arena = arena};
     char cluster_hash[HASH_BYTES], path_hash[HASH_BYTES];
     Alluxio__Grpc__Meta__GetConfigurationPResponse reply =
@@ -187,15 +141,15 @@ static void get_configuration(struct master *master, struct rpc_call *call, cons
     if (!wire->ignoreclusterconf) {
         properties.for_client = wire->rawvalue != 0;
         /* Clients assume that both are present. */
-        add_property(&properties, CONF_ALLUXIO_VERSION, master->version, "DEFAULT");
-        add_property(&properties, CONF_ALLUXIO_UNDERFS_VERSION,
-                     conf_string(master->conf, CONF_ALLUXIO_UNDERFS_VERSION),
-                     conf_source_text(master->conf, CONF_ALLUXIO_UNDERFS_VERSION));
+        property_list_add(&properties.kept, CONF_ALLUXIO_VERSION, master->version, "DEFAULT");
+        property_list_add(&properties.kept, CONF_ALLUXIO_UNDERFS_VERSION,
+                          conf_string(master->conf, CONF_ALLUXIO_UNDERFS_VERSION),
+                          conf_source_text(master->conf, CONF_ALLUXIO_UNDERFS_VERSION));
         conf_for_each(master->conf, true, visit_property, &properties);
         conf_hash(master->conf, cluster_hash);
         reply.clusterconfighash = cluster_hash;
-        reply.n_clusterconfigs = properties.count;
-        reply.clusterconfigs = properties.list;
+        reply.n_clusterconfigs = properties.kept.count;
+        reply.clusterconfigs = properties.kept.list;
     }
     if (!wire->ignorepathconf) {
         (void)collect_paths(master, &paths, path_hash); /* sets paths.failed on error */
@@ -203,7 +157,7 @@ static void get_configuration(struct master *master, struct rpc_call *call, cons
         reply.n_pathconfigs = paths.count;
         reply.pathconfigs = paths.list;
     }
-    if (properties.failed || paths.failed) {
+    if (properties.kept.failed || paths.failed) {
         rpc_call_fail_memory(call);
         return;
     }
@@ -239,7 +193,7 @@ struct key_change {
     const char *path;    /* path of the defaults; NULL: the cluster configuration */
     const char *space;
     Alluxd__Journal__KeyValue **keys;
-    size_t key_count, capacity;
+    size_t key_count;
     bool clear_space;
     bool failed; /* out of memory */
 };
@@ -253,17 +207,16 @@ static enum alx_code fail_memory(struct alx_error *err)
 static void key_change_add(struct key_change *change, const char *key, const char *value)
 {
     struct arena *arena = rpc_call_arena(change->job->call);
-    Alluxd__Journal__KeyValue *one = message_new(arena, &alluxd__journal__key_value__descriptor);
+    Alluxd__Journal__KeyValue *one = MESSAGE_APPEND(arena, change->keys, change->key_count,
+                                                    &alluxd__journal__key_value__descriptor);
 
-    change->keys = grow_list(arena, change->keys, change->key_count, &change->capacity);
-    if (one == NULL || change->key_count == change->capacity) {
+    if (one == NULL) {
         change->failed = true;
         return;
     }
     one->space = (char *)(uintptr_t)change->space; /* protobuf-c fields are not const */
     one->key = (char *)(uintptr_t)key;
     one->value = (char *)(uintptr_t)value;
-    change->keys[change->key_count++] = one;
 }
 
 /* Log "key=value", or only the key for a removal. The value of an unknown key is masked too, since
@@ -390,13 +343,14 @@ static enum alx_code check_updater(const struct call_job *job, struct alx_error 
                           CONF_ALLUXIO_CONF_DYNAMIC_UPDATE_ENABLED);
 }
 
-/* Accept or refuse one key, and record the result in @reply, whose arrays are preallocated. */
+/* Accept or refuse one key, and record the result in @reply, whose refusals are preallocated. */
 static void update_key(struct key_change *change, const char *key, const char *value,
                        Alluxio__Grpc__Meta__UpdateConfigurationPResponse *reply)
 {
     struct arena *arena = rpc_call_arena(change->job->call);
-    Alluxio__Grpc__Meta__UpdateConfigurationPResponse__StatusEntry *status = message_new(
-        arena, &alluxio__grpc__meta__update_configuration_presponse__status_entry__descriptor);
+    Alluxio__Grpc__Meta__UpdateConfigurationPResponse__StatusEntry *status = MESSAGE_APPEND(
+        arena, reply->status, reply->n_status,
+        &alluxio__grpc__meta__update_configuration_presponse__status_entry__descriptor);
     struct alx_error err;
 
     if (status == NULL) {
@@ -406,7 +360,6 @@ static void update_key(struct key_change *change, const char *key, const char *v
     status->key = (char *)(uintptr_t)key;
     status->has_value = 1;
     status->value = conf_override_check(change->job->master, key, value, &err) == ALX_OK;
-    reply->status[reply->n_status++] = status;
     if (status->value) {
         const struct conf_property *row = conf_property_find(key);
 
@@ -431,9 +384,8 @@ static void run_update(struct call_job *job)
     struct alx_error err;
     enum alx_code code = check_updater(job, &err);
 
-    reply.status = arena_alloc(arena, (count + 1) * sizeof(reply.status[0]));
     reply.refusals = arena_alloc(arena, (count + 1) * sizeof(reply.refusals[0]));
-    if (reply.status == NULL || reply.refusals == NULL) {
+    if (reply.refusals == NULL) {
         code = fail_memory(&err);
     }
     for (size_t i = 0; i < count; i++) {

@@ -35,50 +35,27 @@ static void run_clear(struct call_job *job)
 struct collection {
     struct arena *arena;
     Alluxio__Grpc__Metric__GetMetricsPResponse__MetricsEntry **entries;
-    size_t count, capacity;
+    size_t count;
     bool failed; /* out of memory */
 };
 
-static Alluxio__Grpc__Metric__MetricValue *collect(struct collection *all, const char *name)
+/* Add a metric. Returns NULL if out of memory. */
+static Alluxio__Grpc__Metric__MetricValue *collect(struct collection *all, const char *name,
+                                                   Alluxio__Grpc__MetricType type)
 {
-    struct {
-        Alluxio__Grpc__Metric__GetMetricsPResponse__MetricsEntry entry;
-        Alluxio__Grpc__Metric__MetricValue value;
-    } *made = arena_alloc(all->arena, sizeof(*made));
+    Alluxio__Grpc__Metric__GetMetricsPResponse__MetricsEntry *entry =
+        MESSAGE_APPEND(all->arena, all->entries, all->count,
+                       &alluxio__grpc__metric__get_metrics_presponse__metrics_entry__descriptor);
 
-    if (made != NULL) {
-        alluxio__grpc__metric__get_metrics_presponse__metrics_entry__init(&made->entry);
-        alluxio__grpc__metric__metric_value__init(&made->value);
-        made->entry.key = arena_strdup(all->arena, name);
-        made->entry.value = &made->value;
-    }
-    if (made == NULL || made->entry.key == NULL) {
+    if (entry == NULL || (entry->key = arena_strdup(all->arena, name)) == NULL ||
+        (entry->value =
+             message_new(all->arena, &alluxio__grpc__metric__metric_value__descriptor)) == NULL) {
         all->failed = true;
         return NULL;
     }
-    all->entries[all->count++] = &made->entry;
-    return &made->value;
-}
-
-static void collect_number(struct collection *all, const char *name, Alluxio__Grpc__MetricType type,
-                           double number)
-{
-    Alluxio__Grpc__Metric__MetricValue *value =
-        all->count < all->capacity ? collect(all, name) : NULL;
-
-    if (value != NULL) {
-        value->has_doublevalue = value->has_metrictype = 1;
-        value->doublevalue = number;
-        value->metrictype = type;
-    }
-}
-
-static void count_one(void *context, const char *name, enum metric_kind kind, double value)
-{
-    (void)name;
-    (void)kind;
-    (void)value;
-    ++*(size_t *)context;
+    entry->value->has_metrictype = 1;
+    entry->value->metrictype = type;
+    return entry->value;
 }
 
 static void collect_one(void *context, const char *name, enum metric_kind kind, double value)
@@ -88,8 +65,12 @@ static void collect_one(void *context, const char *name, enum metric_kind kind, 
         [METRIC_GAUGE] = ALLUXIO__GRPC__METRIC_TYPE__GAUGE,
         [METRIC_TIMER] = ALLUXIO__GRPC__METRIC_TYPE__TIMER,
     };
+    Alluxio__Grpc__Metric__MetricValue *added = collect(context, name, types[kind]);
 
-    collect_number(context, name, types[kind], value);
+    if (added != NULL) {
+        added->has_doublevalue = 1;
+        added->doublevalue = value;
+    }
 }
 
 static void get_metrics(void *service, struct rpc_call *call, struct rpc_bytes request)
@@ -98,22 +79,16 @@ static void get_metrics(void *service, struct rpc_call *call, struct rpc_bytes r
     struct collection all = {.arena = rpc_call_arena(call)};
     Alluxio__Grpc__Metric__GetMetricsPResponse reply =
         ALLUXIO__GRPC__METRIC__GET_METRICS_PRESPONSE__INIT;
+    Alluxio__Grpc__Metric__MetricValue *leader =
+        collect(&all, "Cluster.LeaderId", ALLUXIO__GRPC__METRIC_TYPE__GAUGE);
 
     (void)request; /* has no fields */
-    metrics_for_each(count_one, &all.capacity);
-    all.capacity++; /* for Cluster.LeaderId; metrics registered meanwhile appear next time */
-    all.entries = arena_alloc(all.arena, all.capacity * sizeof(all.entries[0]));
-    if (all.entries != NULL) {
-        Alluxio__Grpc__Metric__MetricValue *leader = collect(&all, "Cluster.LeaderId");
-        if (leader != NULL) {
-            leader->has_metrictype = 1;
-            leader->metrictype = ALLUXIO__GRPC__METRIC_TYPE__GAUGE;
-            leader->stringvalue = arena_printf(all.arena, "%s:%u", master->host, master->rpc_port);
-            all.failed = all.failed || leader->stringvalue == NULL;
-        }
-        metrics_for_each(collect_one, &all);
+    if (leader != NULL) {
+        leader->stringvalue = arena_printf(all.arena, "%s:%u", master->host, master->rpc_port);
+        all.failed = leader->stringvalue == NULL;
     }
-    if (all.entries == NULL || all.failed) {
+    metrics_for_each(collect_one, &all);
+    if (all.failed) {
         rpc_call_fail_memory(call);
         return;
     }

@@ -161,24 +161,11 @@ static bool clean_up(struct master *master, struct suspect *file, uint64_t timeo
     return code != ALX_ABORTED;
 }
 
-static bool next_incomplete(struct namespace *ns, uint64_t *id)
-{
-    struct memory_read read = {0};
-    uint64_t next = 0;
-    size_t count;
-
-    do {
-        memory_read_begin(&read, ns);
-        count = namespace_set_ids(ns, NAMESPACE_INCOMPLETE, *id, &next, 1);
-    } while (memory_read_retry(&read));
-    *id = next;
-    return count > 0;
-}
-
 void abandoned_check(struct abandoned *abandoned, struct master *master, const _Atomic bool *stop)
 {
     int64_t timeout_ms = conf_ms(master->conf, CONF_ALLUXD_MASTER_ABANDONED_WRITE_TIMEOUT);
-    uint64_t lead_term = journal_lead_term(master->journal), id = 0;
+    uint64_t lead_term = journal_lead_term(master->journal);
+    struct set_walk walk = {.set = NAMESPACE_INCOMPLETE};
     struct arena *arena = timeout_ms > 0 && lead_term != 0 ? arena_new(ARENA_BYTES) : NULL;
     struct map suspects = {0};
     struct suspect file;
@@ -187,18 +174,18 @@ void abandoned_check(struct abandoned *abandoned, struct master *master, const _
         map_deinit(&abandoned->suspects);
         abandoned->lead_term = lead_term;
     }
-    while (arena != NULL && !atomic_load(stop) && next_incomplete(master->ns, &id)) {
+    while (arena != NULL && !atomic_load(stop) && set_walk_next(&walk, master->ns)) {
         uint64_t now_ms = clock_mono_ms(master->clock);
-        uintptr_t since_ms = (uintptr_t)map_get(&abandoned->suspects, id);
+        uintptr_t since_ms = (uintptr_t)map_get(&abandoned->suspects, walk.id);
 
-        if (!read_file(master->ns, id, arena, &file) || !seems_abandoned(master, &file)) {
+        if (!read_file(master->ns, walk.id, arena, &file) || !seems_abandoned(master, &file)) {
             continue;
         }
         if (since_ms == 0 || (clock_elapsed(now_ms, since_ms) >= (uint64_t)timeout_ms &&
                               clean_up(master, &file, (uint64_t)timeout_ms, arena))) {
             since_ms = (uintptr_t)now_ms | 1; /* map values must not be NULL */
         }
-        (void)!map_put(&suspects, id, (void *)since_ms); /* on failure its timeout restarts */
+        (void)!map_put(&suspects, walk.id, (void *)since_ms); /* on failure its timeout restarts */
     }
     arena_free(arena);
     map_deinit(&abandoned->suspects);

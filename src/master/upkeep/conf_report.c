@@ -7,56 +7,26 @@
 #include "common/conf/masters.h"
 #include "common/rpc/client/client.h"
 #include "common/rpc/client/known_masters.h"
+#include "master/access/conf_updates.h"
 #include "master/upkeep/conf_check.h"
 
 #define REPLY_TIMEOUT_MS 2000u
 
 /* --- One configuration --- */
 
-struct properties {
-    struct arena *arena;
-    Alluxio__Grpc__ConfigProperty **list;
-    size_t count, capacity;
-    bool failed;
-};
-
-static void count_property(void *context, const char *key, const char *value, const char *source)
-{
-    (void)key;
-    (void)value;
-    (void)source;
-    ++*(size_t *)context;
-}
-
 static void add_property(void *context, const char *key, const char *value, const char *source)
 {
-    struct properties *all = context;
-    Alluxio__Grpc__ConfigProperty *property;
-
-    if (value == NULL || all->failed || all->count == all->capacity) {
-        return;
+    if (value != NULL) {
+        property_list_add(context, key, value, source);
     }
-    property = message_new(all->arena, &alluxio__grpc__config_property__descriptor);
-    if (property != NULL) {
-        property->name = arena_strdup(all->arena, key);
-        property->value = arena_strdup(all->arena, value);
-        property->source = arena_strdup(all->arena, source);
-        all->list[all->count++] = property;
-    }
-    all->failed = property == NULL || property->name == NULL || property->value == NULL ||
-                  property->source == NULL;
 }
 
 Alluxio__Grpc__ConfigProperty **conf_properties(const struct conf *conf, struct arena *arena,
                                                 size_t *out_count)
 {
-    struct properties all = {.arena = arena};
+    struct property_list all = {.arena = arena};
 
-    conf_for_each(conf, true, count_property, &all.capacity);
-    all.list = arena_alloc(arena, (all.capacity + 1) * sizeof(*all.list));
-    if (all.list != NULL) {
-        conf_for_each(conf, true, add_property, &all);
-    }
+    conf_for_each(conf, true, add_property, &all);
     *out_count = all.count;
     return all.failed ? NULL : all.list;
 }

@@ -13,56 +13,21 @@ struct transition {
     enum inode_persistence from, to;
 };
 
-struct candidate {
-    uint64_t id;
-    uint32_t block_count;
-};
-
-/* Return true if @change applies to this file. The caller holds the namespace lock. */
-static bool applies(const struct transition *change, const struct inode_view *file,
-                    struct arena *scratch)
+/* Return true if @change applies to the file @id, which is read into @out_file. */
+static bool applies(const struct lost_files *files, const struct transition *change, uint64_t id,
+                    struct arena *scratch, struct inode_view *out_file)
 {
     const Alluxd__Journal__OptionalAttrs *opt_attrs;
 
     if (change->from != INODE_LOST) {
-        return file->completed;
+        return memory_read_inode(files->ns, id, out_file) && out_file->completed;
     }
-    arena_reset(scratch);
-    opt_attrs = namespace_opt_attrs(file, scratch);
+    opt_attrs = memory_read_attrs(files->ns, id, scratch, out_file);
     return opt_attrs != NULL &&
            (opt_attrs->persist_after_ms != 0) == (change->to == INODE_TO_BE_PERSISTED);
 }
 
-/* Collect candidates for @change after ID @after. *out_last is the last ID scanned, or 0 at the
- * end. */
-static size_t gather_candidates(const struct lost_files *files, const struct transition *change,
-                                uint64_t after, struct arena *scratch, struct candidate out[BATCH],
-                                uint64_t *out_last)
-{
-    uint64_t ids[BATCH];
-    size_t found, count = 0;
-    struct memory_read read = {0};
-    struct inode_view file;
-
-    namespace_rdlock(files->ns);
-    found = namespace_set_ids(files->ns, change->set, after, ids, BATCH);
-    namespace_rdunlock(files->ns);
-    for (size_t i = 0; i < found; i++) {
-        bool exists;
-
-        do {
-            memory_read_begin(&read, files->ns);
-            exists = namespace_get(files->ns, ids[i], &file) && applies(change, &file, scratch);
-        } while (memory_read_retry(&read));
-        if (exists) {
-            out[count++] = (struct candidate){.id = file.id, .block_count = file.block_count};
-        }
-    }
-    *out_last = found < BATCH ? 0 : ids[found - 1];
-    return count;
-}
-
-static bool is_whole(const struct lost_files *files, const struct candidate *file)
+static bool is_whole(const struct lost_files *files, const struct inode_view *file)
 {
     for (uint32_t i = 0; i < file->block_count; i++) {
         uint64_t block_id = id_block(id_container(file->id), i);
@@ -92,26 +57,24 @@ static bool mark(const struct lost_files *files, const struct transition *change
 static bool apply_transition(const struct lost_files *files, const struct transition *change,
                              uint64_t losses)
 {
-    struct candidate candidates[BATCH];
-    uint64_t ids[BATCH], last = 0;
+    struct set_walk walk = {.set = change->set};
+    uint64_t ids[BATCH];
     struct arena *scratch = arena_new(OPT_ATTRS_BYTES);
-    bool whole = change->from == INODE_LOST, good = scratch != NULL;
+    bool whole = change->from == INODE_LOST, good = scratch != NULL, more = true;
 
-    while (good) {
-        size_t count = gather_candidates(files, change, last, scratch, candidates, &last),
-               changed = 0;
+    while (good && more) {
+        struct inode_view file;
+        size_t changed = 0;
 
-        for (size_t i = 0; i < count; i++) {
-            if (is_whole(files, &candidates[i]) == whole) {
-                ids[changed++] = candidates[i].id;
+        for (size_t i = 0; i < BATCH && (more = set_walk_next(&walk, files->ns)); i++) {
+            if (applies(files, change, walk.id, scratch, &file) &&
+                is_whole(files, &file) == whole) {
+                ids[changed++] = walk.id;
             }
         }
         /* If a worker is re-registering, the blocks it has not listed yet are not lost. */
         good = changed == 0 || ((whole || block_master_losses(files->blocks) == losses) &&
                                 mark(files, change, ids, changed));
-        if (last == 0) {
-            break;
-        }
     }
     arena_free(scratch);
     return good;

@@ -128,7 +128,7 @@ enum alx_code members_remove(struct master *master, const char *address, bool fo
         struct alx_error ignored;
 
         /* A master that rejoins starts afresh. If this fails, it merely keeps its priority. */
-        (void)master_set_key(master, PRIORITY_SPACE, address, NULL, &ignored);
+        (void)!master_set_key(master, PRIORITY_SPACE, address, NULL, &ignored);
     }
     return code;
 }

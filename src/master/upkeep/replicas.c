@@ -20,7 +20,6 @@
 #include "master/parts.h"
 #include "master/persist/worker_channels.h"
 
-#define PAGE 512u
 #define ARENA_BYTES (1u << 20)
 #define COPY_MS_MIN 60000u
 #define COPY_BYTES_PER_MS 10000u /* a slow disk or network */
@@ -39,13 +38,6 @@ struct round {
     uint64_t made, failed, unplaced;
 };
 
-struct file {
-    uint64_t id, block_bytes;
-    uint32_t block_count;
-    unsigned copies;
-    bool persisted;
-};
-
 /* The sets of files with a replication_min or an effective replication_durable. */
 static const enum namespace_set wanted_sets[] = {NAMESPACE_REPLICATION, NAMESPACE_TO_BE_PERSISTED};
 #define WANTED_SETS (sizeof(wanted_sets) / sizeof(wanted_sets[0]))
@@ -53,43 +45,16 @@ static const enum namespace_set wanted_sets[] = {NAMESPACE_REPLICATION, NAMESPAC
 static unsigned copies_wanted(const struct inode_view *inode,
                               const Alluxd__Journal__OptionalAttrs *opt_attrs)
 {
-    int32_t copies =
-        opt_attrs != NULL && opt_attrs->replication_min > 0 ? opt_attrs->replication_min : 0;
+    int32_t copies = opt_attrs->replication_min > 0 ? opt_attrs->replication_min : 0;
 
-    if (opt_attrs != NULL && inode->persistence == INODE_TO_BE_PERSISTED &&
-        opt_attrs->replication_durable > 1 && opt_attrs->replication_durable > copies) {
+    if (inode->persistence == INODE_TO_BE_PERSISTED && opt_attrs->replication_durable > 1 &&
+        opt_attrs->replication_durable > copies) {
         copies = opt_attrs->replication_durable;
     }
     return (unsigned)copies < BLOCK_REPLICAS_MAX ? (unsigned)copies : BLOCK_REPLICAS_MAX;
 }
 
-/* Look up a file. Return false if it is gone or needs no replicas. */
-static bool look_up_file(struct round *round, uint64_t file_id, struct file *out)
-{
-    struct memory_read read = {0};
-    struct inode_view inode;
-    bool wanted;
-
-    do {
-        arena_reset(round->arena);
-        memory_read_begin(&read, round->master->ns);
-        wanted = namespace_get(round->master->ns, file_id, &inode) && !inode.directory;
-        if (wanted) {
-            *out = (struct file){.id = file_id,
-                                 .block_bytes = inode.block_bytes,
-                                 .block_count = inode.block_count,
-                                 .copies = 1,
-                                 .persisted = inode.persistence == INODE_PERSISTED};
-        }
-        if (wanted && round->which == REPLICAS_WANTED) {
-            out->copies = copies_wanted(&inode, namespace_opt_attrs(&inode, round->arena));
-            wanted = out->copies > 0 && inode.completed;
-        }
-    } while (memory_read_retry(&read));
-    return wanted;
-}
-
-static enum alx_code request_replica(struct round *round, const struct file *file,
+static enum alx_code request_replica(struct round *round, const struct inode_view *file,
                                      uint64_t block_id, const struct block_copy *copy,
                                      struct alx_error *err)
 {
@@ -104,7 +69,7 @@ static enum alx_code request_replica(struct round *round, const struct file *fil
     }
     request.has_block_id = request.has_unpersisted = 1;
     request.block_id = (int64_t)block_id;
-    request.unpersisted = !file->persisted;
+    request.unpersisted = file->persistence != INODE_PERSISTED;
     if (copy->from != NULL) {
         request.source_host = copy->from->host;
         request.has_source_port = 1;
@@ -119,21 +84,23 @@ static enum alx_code request_replica(struct round *round, const struct file *fil
 }
 
 /* Create one replica if needed. Return true if the caller should try for another. */
-static bool make_replica(struct round *round, const struct file *file, uint64_t block_id)
+static bool make_replica(struct round *round, const struct inode_view *file, unsigned copies,
+                         uint64_t block_id)
 {
     struct block_master *blocks = round->master->blocks;
     struct block_copy copy = {0};
-    struct block_want want = {.copies = file->copies,
-                              .unpersisted = !file->persisted,
+    struct block_want want = {.copies = copies,
+                              .unpersisted = file->persistence != INODE_PERSISTED,
                               .leaving = round->which == REPLICAS_LEAVING};
-    struct block_commit commit = {
-        .block_id = block_id, .used_bytes_on_tier = -1, .kept = !file->persisted};
+    struct block_commit commit = {.block_id = block_id,
+                                  .used_bytes_on_tier = -1,
+                                  .kept = file->persistence != INODE_PERSISTED};
     struct alx_error err = {0};
     enum block_need need;
 
     arena_reset(round->arena);
     need = block_master_need(blocks, block_id, &want, &round->avoided, round->arena, &copy);
-    if (need != BLOCK_NEEDS_COPY || (copy.from == NULL && !file->persisted)) {
+    if (need != BLOCK_NEEDS_COPY || (copy.from == NULL && file->persistence != INODE_PERSISTED)) {
         round->unplaced += need == BLOCK_NEEDS_WORKER;
         return false;
     }
@@ -153,27 +120,22 @@ static bool make_replica(struct round *round, const struct file *file, uint64_t 
 
 static void make_replicas(struct round *round, uint64_t file_id)
 {
-    struct file file = {0};
+    struct inode_view file;
+    unsigned copies = 0;
 
-    if (!look_up_file(round, file_id, &file)) {
-        return;
+    if (round->which == REPLICAS_LEAVING) {
+        copies = memory_read_inode(round->master->ns, file_id, &file) ? 1 : 0;
+    } else {
+        const Alluxd__Journal__OptionalAttrs *opt_attrs =
+            memory_read_attrs(round->master->ns, file_id, round->arena, &file);
+
+        copies = opt_attrs != NULL && file.completed ? copies_wanted(&file, opt_attrs) : 0;
     }
-    for (uint32_t i = 0; i < file.block_count; i++) {
+    for (uint32_t i = 0; copies > 0 && i < file.block_count; i++) {
         while (!atomic_load(round->stop) &&
-               make_replica(round, &file, id_block(id_container(file_id), i))) {
+               make_replica(round, &file, copies, id_block(id_container(file_id), i))) {
         }
     }
-}
-
-/* Read the next IDs after *after. Return false at the end. */
-static bool next_page(struct master *master, enum namespace_set set, uint64_t *after,
-                      uint64_t out[PAGE], size_t *out_count)
-{
-    namespace_rdlock(master->ns);
-    *out_count = namespace_set_ids(master->ns, set, *after, out, PAGE);
-    namespace_rdunlock(master->ns);
-    *after = *out_count > 0 ? out[*out_count - 1] : *after;
-    return *out_count > 0;
 }
 
 void replicas_make(struct master *master, enum replicas_of which, const _Atomic bool *stop)
@@ -183,14 +145,10 @@ void replicas_make(struct master *master, enum replicas_of which, const _Atomic 
     size_t sets = which == REPLICAS_LEAVING ? CACHED_SETS : WANTED_SETS;
 
     for (size_t i = 0; round.arena != NULL && i < sets; i++) {
-        enum namespace_set set = which == REPLICAS_LEAVING ? cached_sets[i] : wanted_sets[i];
-        uint64_t ids[PAGE], after = 0;
-        size_t count;
+        struct set_walk walk = {.set = which == REPLICAS_LEAVING ? cached_sets[i] : wanted_sets[i]};
 
-        while (!atomic_load(stop) && next_page(master, set, &after, ids, &count)) {
-            for (size_t j = 0; j < count; j++) {
-                make_replicas(&round, ids[j]);
-            }
+        while (!atomic_load(stop) && set_walk_next(&walk, master->ns)) {
+            make_replicas(&round, walk.id);
         }
     }
     if (round.made > 0 || round.failed > 0) {
@@ -204,30 +162,7 @@ void replicas_make(struct master *master, enum replicas_of which, const _Atomic 
 
 /* --- Media --- */
 
-/* Return the attributes with the file's pinned media, in the round's arena, or NULL if it has
- * none. */
-static const Alluxd__Journal__OptionalAttrs *find_media(struct round *round, uint64_t file_id,
-                                                        struct file *out)
-{
-    const Alluxd__Journal__OptionalAttrs *opt_attrs;
-    struct memory_read read = {0};
-    struct inode_view inode;
-
-    do {
-        opt_attrs = NULL;
-        arena_reset(round->arena);
-        memory_read_begin(&read, round->master->ns);
-        if (namespace_get(round->master->ns, file_id, &inode) && !inode.directory &&
-            inode.completed) {
-            *out = (struct file){
-                .id = file_id, .block_bytes = inode.block_bytes, .block_count = inode.block_count};
-            opt_attrs = namespace_opt_attrs(&inode, round->arena);
-        }
-    } while (memory_read_retry(&read));
-    return opt_attrs != NULL && opt_attrs->n_pinned_media > 0 ? opt_attrs : NULL;
-}
-
-static enum alx_code request_move(struct round *round, const struct file *file,
+static enum alx_code request_move(struct round *round, const struct inode_view *file,
                                   const Alluxio__Grpc__BlockLocation *at, char *medium,
                                   struct alx_error *err)
 {
@@ -253,7 +188,7 @@ static enum alx_code request_move(struct round *round, const struct file *file,
 }
 
 /* Move a replica to the first pinned medium that accepts it. */
-static void move_replica(struct round *round, const struct file *file,
+static void move_replica(struct round *round, const struct inode_view *file,
                          const Alluxio__Grpc__BlockLocation *at,
                          const Alluxd__Journal__OptionalAttrs *opt_attrs)
 {
@@ -284,12 +219,13 @@ static void move_replica(struct round *round, const struct file *file,
  * enough. */
 static void move_replicas(struct round *round, uint64_t file_id)
 {
-    struct file file = {0};
-    const Alluxd__Journal__OptionalAttrs *opt_attrs = find_media(round, file_id, &file);
+    struct inode_view file;
+    const Alluxd__Journal__OptionalAttrs *opt_attrs =
+        memory_read_attrs(round->master->ns, file_id, round->arena, &file);
     Alluxio__Grpc__BlockLocation **locations = NULL;
     size_t count = 0;
 
-    if (opt_attrs != NULL) {
+    if (opt_attrs != NULL && opt_attrs->n_pinned_media > 0 && !file.directory && file.completed) {
         locations = block_master_locations(
             round->master->blocks, id_block(id_container(file_id), 0), round->arena, &count);
     }
@@ -303,14 +239,10 @@ static void move_replicas(struct round *round, uint64_t file_id)
 void replicas_move_pinned(struct master *master, const _Atomic bool *stop)
 {
     struct round round = {.master = master, .stop = stop, .arena = arena_new(ARENA_BYTES)};
-    uint64_t ids[PAGE], after = 0;
-    size_t count;
+    struct set_walk walk = {.set = NAMESPACE_PINNED};
 
-    while (round.arena != NULL && !atomic_load(stop) &&
-           next_page(master, NAMESPACE_PINNED, &after, ids, &count)) {
-        for (size_t i = 0; i < count && !atomic_load(stop); i++) {
-            move_replicas(&round, ids[i]);
-        }
+    while (round.arena != NULL && !atomic_load(stop) && set_walk_next(&walk, master->ns)) {
+        move_replicas(&round, walk.id);
     }
     map_deinit(&round.avoided);
     arena_free(round.arena);
@@ -320,14 +252,9 @@ void replicas_move_pinned(struct master *master, const _Atomic bool *stop)
 
 static bool is_only_on(struct master *master, int64_t worker_id, uint64_t file_id)
 {
-    struct memory_read read = {0};
     struct inode_view file;
-    uint32_t count;
+    uint32_t count = memory_read_inode(master->ns, file_id, &file) ? file.block_count : 0;
 
-    do {
-        memory_read_begin(&read, master->ns);
-        count = namespace_get(master->ns, file_id, &file) ? file.block_count : 0;
-    } while (memory_read_retry(&read));
     for (uint32_t i = 0; i < count; i++) {
         if (block_master_strands(master->blocks, worker_id, id_block(id_container(file_id), i))) {
             return true;
@@ -341,13 +268,10 @@ uint64_t replicas_only_on(struct master *master, int64_t worker_id)
     uint64_t files = 0;
 
     for (size_t i = 0; i < CACHED_SETS; i++) {
-        uint64_t ids[PAGE], after = 0;
-        size_t count;
+        struct set_walk walk = {.set = cached_sets[i]};
 
-        while (next_page(master, cached_sets[i], &after, ids, &count)) {
-            for (size_t j = 0; j < count; j++) {
-                files += is_only_on(master, worker_id, ids[j]);
-            }
+        while (set_walk_next(&walk, master->ns)) {
+            files += is_only_on(master, worker_id, walk.id);
         }
     }
     return files;

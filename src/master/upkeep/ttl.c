@@ -279,19 +279,12 @@ static enum alx_code delete_from_namespace_only(struct pass *pass, uint64_t id,
 static enum alx_code free_file(struct pass *pass, uint64_t id, struct alx_error *err)
 {
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
-    struct memory_read read = {0};
     struct inode_view file;
-    bool found, unpersisted;
 
-    do {
-        memory_read_begin(&read, pass->master->ns);
-        found = namespace_get(pass->master->ns, id, &file);
-        unpersisted = found && (!file.completed || file.persistence != INODE_PERSISTED);
-    } while (memory_read_retry(&read));
-    if (!found) {
+    if (!memory_read_inode(pass->master->ns, id, &file)) {
         return ALX_OK;
     }
-    if (unpersisted) {
+    if (!file.completed || file.persistence != INODE_PERSISTED) {
         return alx_fail(err, ALX_FAILED_PRECONDITION, "file %" PRIu64 " is not persisted", id);
     }
     if (file.pinned) { /* otherwise the workers would keep it */
@@ -345,30 +338,17 @@ static enum alx_code free_expired(struct pass *pass, uint64_t id, struct alx_err
 
 static bool expired(struct pass *pass, uint64_t id, Alluxd__Journal__TtlAction *out_action)
 {
-    int64_t now = clock_wall_ms(pass->master->clock);
-    struct memory_read read = {0};
+    int64_t now = clock_wall_ms(pass->master->clock), start_ms;
     struct inode_view inode;
-    bool is_expired;
+    const Alluxd__Journal__OptionalAttrs *opt_attrs =
+        memory_read_attrs(pass->master->ns, id, pass->arena, &inode);
 
-    do {
-        is_expired = false;
-        arena_reset(pass->arena);
-        memory_read_begin(&read, pass->master->ns);
-        if (namespace_get(pass->master->ns, id, &inode) && inode.has_ttl) {
-            const Alluxd__Journal__OptionalAttrs *opt_attrs =
-                namespace_opt_attrs(&inode, pass->arena);
-            int64_t start_ms = opt_attrs != NULL && opt_attrs->has_ttl_start_ms
-                                   ? opt_attrs->ttl_start_ms
-                                   : inode.creation_ms;
-
-            is_expired = opt_attrs != NULL && opt_attrs->has_ttl_ms && opt_attrs->ttl_ms >= 0 &&
-                         start_ms <= now && now - start_ms >= opt_attrs->ttl_ms && inode.completed;
-            if (is_expired) {
-                *out_action = opt_attrs->ttl_action;
-            }
-        }
-    } while (memory_read_retry(&read));
-    return is_expired;
+    if (opt_attrs == NULL || !inode.has_ttl || !opt_attrs->has_ttl_ms || !inode.completed) {
+        return false;
+    }
+    start_ms = opt_attrs->has_ttl_start_ms ? opt_attrs->ttl_start_ms : inode.creation_ms;
+    *out_action = opt_attrs->ttl_action;
+    return opt_attrs->ttl_ms >= 0 && start_ms <= now && now - start_ms >= opt_attrs->ttl_ms;
 }
 
 static void apply_action(struct pass *pass, uint64_t id, Alluxd__Journal__TtlAction action)

@@ -100,27 +100,16 @@ static void apply_overrides(struct upkeep *upkeep)
 
 /* Remove replicas beyond replication_max. Unpersisted files are skipped, because the remaining
  * replica might be an evictable one. */
-static void trim_file(struct master *master, uint64_t file_id)
+static void trim_file(struct master *master, uint64_t file_id, struct arena *arena)
 {
-    struct arena *arena = arena_new(1u << 20);
-    struct memory_read read = {0};
     struct inode_view file;
-    int32_t keep;
+    const Alluxd__Journal__OptionalAttrs *opt_attrs =
+        memory_read_attrs(master->ns, file_id, arena, &file);
+    int32_t keep = opt_attrs != NULL && file.completed && file.has_replication &&
+                           file.persistence == INODE_PERSISTED
+                       ? opt_attrs->replication_max
+                       : -1;
 
-    if (arena == NULL) {
-        return; /* the next run retries */
-    }
-    do {
-        keep = -1;
-        memory_read_begin(&read, master->ns);
-        if (namespace_get(master->ns, file_id, &file) && file.completed && file.has_replication &&
-            file.persistence == INODE_PERSISTED) {
-            const Alluxd__Journal__OptionalAttrs *opt_attrs = namespace_opt_attrs(&file, arena);
-
-            keep = opt_attrs == NULL ? -1 : opt_attrs->replication_max;
-        }
-    } while (memory_read_retry(&read));
-    arena_free(arena);
     for (uint32_t i = 0; keep >= 0 && i < file.block_count; i++) {
         uint64_t block_id = id_block(id_container(file_id), i);
 
@@ -132,18 +121,14 @@ static void trim_file(struct master *master, uint64_t file_id)
 
 static void check_surplus(struct upkeep *upkeep)
 {
-    uint64_t ids[512], after = 0;
-    size_t count = 512;
+    struct arena *arena = arena_new(1u << 20); /* NULL: the next run retries */
+    struct set_walk walk = {.set = NAMESPACE_REPLICATION};
 
-    while (count == 512 && !atomic_load(&upkeep->stop)) {
-        namespace_rdlock(upkeep->master->ns);
-        count = namespace_set_ids(upkeep->master->ns, NAMESPACE_REPLICATION, after, ids, 512);
-        namespace_rdunlock(upkeep->master->ns);
-        for (size_t i = 0; i < count; i++) {
-            trim_file(upkeep->master, ids[i]);
-            after = ids[i];
-        }
+    while (arena != NULL && !atomic_load(&upkeep->stop) &&
+           set_walk_next(&walk, upkeep->master->ns)) {
+        trim_file(upkeep->master, walk.id, arena);
     }
+    arena_free(arena);
 }
 
 static void check_integrity(struct upkeep *upkeep)
