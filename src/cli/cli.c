@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "client/status/client_conf.h"
+#include "common/base/array.h"
 #include "common/base/clock.h"
 #include "common/base/format.h"
 #include "common/base/io_memory.h"
@@ -170,8 +171,7 @@ bool cli_parse_bandwidth(const char *text, uint64_t *out_bytes)
 /* --- Paths with wildcards --- */
 
 struct matches {
-    char **paths;
-    size_t count;
+    struct text_list paths;
     const char *pattern; /* for one path component */
     const char *dir;
     bool failed;
@@ -203,24 +203,12 @@ static bool name_matches(const char *pattern, const char *name)
 static bool collect_path(struct matches *matches, const char *name)
 {
     char joined[PATH_BUFFER_BYTES];
-    char **paths;
 
     if (!path_join(matches->dir, name, joined)) {
         return true; /* too long to exist */
     }
-    paths = realloc(matches->paths, (matches->count + 1) * sizeof(*paths));
-    if (paths == NULL) {
-        matches->failed = true;
-        return false;
-    }
-    matches->paths = paths;
-    paths[matches->count] = strdup(joined);
-    if (paths[matches->count] == NULL) {
-        matches->failed = true;
-        return false;
-    }
-    matches->count++;
-    return true;
+    matches->failed = !text_list_add(&matches->paths, joined);
+    return !matches->failed;
 }
 
 static bool collect_match(void *context, const struct alx_status *status)
@@ -230,26 +218,18 @@ static bool collect_match(void *context, const struct alx_status *status)
     return !name_matches(matches->pattern, status->name) || collect_path(matches, status->name);
 }
 
-static void free_paths(char **paths, size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        free(paths[i]);
-    }
-    free(paths);
-}
-
 /* Expand one component below each of *paths. A name without a wildcard is appended without checking
  * that it exists. */
-static enum alx_code expand_component(struct alx_fs *fs, const char *name, char ***paths,
-                                      size_t *count, struct alx_error *err)
+static enum alx_code expand_component(struct alx_fs *fs, const char *name, struct text_list *paths,
+                                      struct alx_error *err)
 {
     struct matches matches = {.pattern = name};
     struct alx_list_options options = {.sync_interval_ms = ALX_SYNC_DEFAULT};
     bool wild = strchr(name, '*') != NULL;
     enum alx_code code = ALX_OK;
 
-    for (size_t i = 0; i < *count && code == ALX_OK && !matches.failed; i++) {
-        matches.dir = (*paths)[i];
+    for (size_t i = 0; i < paths->count && code == ALX_OK && !matches.failed; i++) {
+        matches.dir = paths->items[i];
         if (wild) {
             code = alx_fs_list(fs, matches.dir, &options, collect_match, &matches, err);
             if (code == ALX_NOT_FOUND) {
@@ -262,15 +242,9 @@ static enum alx_code expand_component(struct alx_fs *fs, const char *name, char 
     if (code == ALX_OK && matches.failed) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    free_paths(*paths, *count);
+    text_list_deinit(paths);
     *paths = matches.paths;
-    *count = matches.count;
     return code;
-}
-
-static int compare_text(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
 /* Drop the paths that do not exist. Components after the last wildcard were not checked. */
@@ -305,8 +279,8 @@ int cli_for_paths(struct cli *cli, const char *pattern, cli_path_fn each, void *
     struct alx_fs *fs = cli_fs(cli);
     struct alx_error err;
     enum alx_code code;
-    char **paths;
-    size_t count = 1, bytes;
+    struct text_list paths = {0};
+    size_t bytes;
     int result = 0;
 
     if (fs == NULL) {
@@ -318,35 +292,29 @@ int cli_for_paths(struct cli *cli, const char *pattern, cli_path_fn each, void *
     if (strchr(normal, '*') == NULL) {
         return each(cli, normal, context);
     }
-    paths = malloc(sizeof(*paths));
-    if (paths == NULL || (paths[0] = strdup("/")) == NULL) {
-        free(paths);
-        printf("out of memory\n");
-        return CLI_FAILED;
-    }
-    code = ALX_OK;
+    code = text_list_add(&paths, "/") ? ALX_OK
+                                      : alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     while (code == ALX_OK && (part = path_next(&cursor, &bytes)) != NULL) {
         memcpy(name, part, bytes);
         name[bytes] = '\0';
-        code = expand_component(fs, name, &paths, &count, &err);
+        code = expand_component(fs, name, &paths, &err);
     }
     if (code == ALX_OK && strchr(name, '*') == NULL) {
-        code = keep_existing(fs, paths, &count, &err);
+        code = keep_existing(fs, paths.items, &paths.count, &err);
+    }
+    if (code == ALX_OK && paths.count == 0) {
+        code = alx_fail(&err, ALX_NOT_FOUND, "%s does not exist.", normal);
     }
     if (code != ALX_OK) {
         result = cli_fail(&err);
-    } else if (count == 0) {
-        (void)alx_fail(&err, ALX_NOT_FOUND, "%s does not exist.", normal);
-        result = cli_fail(&err);
-    } else {
-        qsort(paths, count, sizeof(*paths), compare_text);
     }
-    for (size_t i = 0; i < count && code == ALX_OK; i++) {
-        int one = each(cli, paths[i], context);
+    sort_texts(paths.items, paths.count);
+    for (size_t i = 0; i < paths.count && code == ALX_OK; i++) {
+        int one = each(cli, paths.items[i], context);
 
         result = one != 0 ? one : result;
     }
-    free_paths(paths, count);
+    text_list_deinit(&paths);
     return result;
 }
 

@@ -12,6 +12,7 @@
 
 #include "alluxd/jobs.h"
 #include "cli/cli.h"
+#include "common/base/array.h"
 #include "common/base/clock.h"
 #include "common/base/map.h"
 #include "common/base/path.h"
@@ -26,23 +27,17 @@
 #define BAR_WIDTH 30
 #define BASE_ACL_ENTRIES 3u /* the entries implied by the mode */
 
-/* A growable, NULL-terminated list. */
-struct names {
-    char **names;
-    size_t count;
-};
-
 /* The first failed files. */
 struct named {
-    struct names paths, reasons;
+    struct text_list paths, reasons;
 };
 
 enum worker_list { HOSTS, EXCLUDED_HOSTS, LOCALITIES, EXCLUDED_LOCALITIES, WORKER_LISTS };
 
 struct command {
     struct cli *cli;
-    struct names workers[WORKER_LISTS];
-    struct names paths;
+    struct text_list workers[WORKER_LISTS];
+    struct text_list paths;
     struct alx_load_options options;
     bool index, async, json;
     uint64_t began_ms;       /* monotonic */
@@ -51,7 +46,7 @@ struct command {
     uint64_t files, bytes, failed;
     uint64_t unsubmitted;             /* paths in @failed that never got a job */
     struct named named, named_before; /* @named_before: from before the final check */
-    struct names begun;               /* paths whose jobs got as far as loading files */
+    struct text_list begun;           /* paths whose jobs got as far as loading files */
     bool trouble;                     /* a job did not succeed */
     bool refused;                     /* the paths do not fit in the cache together */
     bool crowded;                     /* a job may have evicted another job's data */
@@ -67,32 +62,16 @@ struct running {
 
 /* --- Options --- */
 
-static bool add_name(struct names *to, const char *name)
+static bool add_name(struct text_list *to, const char *name)
 {
-    char **names = realloc(to->names, (to->count + 2) * sizeof(*names));
-
-    if (names != NULL) {
-        to->names = names;
-        names[to->count] = strdup(name);
-        names[to->count + 1] = NULL;
-    }
-    if (names == NULL || names[to->count] == NULL) {
+    if (!text_list_add(to, name)) {
         printf("out of memory\n");
         return false;
     }
-    to->count++;
     return true;
 }
 
-static void free_names(struct names *names)
-{
-    for (size_t i = 0; i < names->count; i++) {
-        free(names->names[i]);
-    }
-    free(names->names);
-}
-
-static bool add_names(struct names *to, const char *list)
+static bool add_names(struct text_list *to, const char *list)
 {
     char *copy = strdup(list), *rest = copy;
     bool good = copy != NULL;
@@ -105,7 +84,7 @@ static bool add_names(struct names *to, const char *list)
 }
 
 /* Read names from @file, one per line. */
-static bool read_names(struct names *to, const char *file)
+static bool read_names(struct text_list *to, const char *file)
 {
     FILE *in = fopen(file, "re");
     char *line = NULL;
@@ -222,7 +201,7 @@ static bool parse_option(struct command *command, int option)
 
 static bool parse_arguments(struct command *command, int argc, char **argv)
 {
-    const struct names *workers = command->workers;
+    const struct text_list *workers = command->workers;
     int option;
 
     while ((option = cli_option(argc, argv, "", options)) != -1) {
@@ -244,10 +223,10 @@ static bool parse_arguments(struct command *command, int argc, char **argv)
             return false;
         }
     }
-    command->options.hosts = (const char *const *)workers[HOSTS].names;
-    command->options.localities = (const char *const *)workers[LOCALITIES].names;
-    command->options.excluded_hosts = (const char *const *)workers[EXCLUDED_HOSTS].names;
-    command->options.excluded_localities = (const char *const *)workers[EXCLUDED_LOCALITIES].names;
+    command->options.hosts = (const char *const *)workers[HOSTS].items;
+    command->options.localities = (const char *const *)workers[LOCALITIES].items;
+    command->options.excluded_hosts = (const char *const *)workers[EXCLUDED_HOSTS].items;
+    command->options.excluded_localities = (const char *const *)workers[EXCLUDED_LOCALITIES].items;
     return command->index ? read_names(&command->paths, argv[optind])
                           : add_name(&command->paths, argv[optind]);
 }
@@ -457,25 +436,25 @@ static void sum_up_lengths(struct command *command)
 {
     char path[PATH_BUFFER_BYTES];
     struct lengths sum = {0};
-    struct names normal = {0};
+    struct text_list normal = {0};
     struct map known = {0};
     struct alx_error err = {0};
     bool good = true;
 
     for (size_t i = 0; good && i < command->paths.count; i++) {
-        if (uri_path(command->cli->conf, command->paths.names[i], path, &err) == ALX_OK &&
+        if (uri_path(command->cli->conf, command->paths.items[i], path, &err) == ALX_OK &&
             map_get_text(&known, path, strlen(path)) == NULL) {
             good = add_name(&normal, path) &&
-                   map_put_text(&known, normal.names[normal.count - 1], strlen(path), command);
+                   map_put_text(&known, normal.items[normal.count - 1], strlen(path), command);
         }
     }
     for (size_t i = 0; good && i < normal.count; i++) {
-        cli_progress("counting %s", normal.names[i]);
-        good = is_below_any(&known, normal.names[i]) || add_lengths(command, normal.names[i], &sum);
+        cli_progress("counting %s", normal.items[i]);
+        good = is_below_any(&known, normal.items[i]) || add_lengths(command, normal.items[i], &sum);
     }
     command->options.together_bytes = space_needed(command->cli->fs, &sum);
     map_deinit(&known);
-    free_names(&normal);
+    text_list_deinit(&normal);
 }
 
 /* --- Jobs --- */
@@ -529,8 +508,8 @@ static void record_failure(struct command *command, const struct alx_job_failure
     const char *reason = failure->reason;
 
     for (size_t i = 0; i < before->reasons.count; i++) {
-        if (strcmp(before->paths.names[i], failure->path) == 0) {
-            reason = before->reasons.names[i];
+        if (strcmp(before->paths.items[i], failure->path) == 0) {
+            reason = before->reasons.items[i];
         }
     }
     if (named->paths.count < NAMED_MAX && named->paths.count == named->reasons.count) {
@@ -541,8 +520,8 @@ static void record_failure(struct command *command, const struct alx_job_failure
 
 static void free_named(struct named *named)
 {
-    free_names(&named->paths);
-    free_names(&named->reasons);
+    text_list_deinit(&named->paths);
+    text_list_deinit(&named->reasons);
 }
 
 static void record_result(struct command *command, struct running *running)
@@ -642,7 +621,7 @@ static void run_all(struct command *command)
             /* The first job must find space for all paths before the others start. */
             while (all[i].id == 0 && next < command->paths.count && is_next_due(command) &&
                    (i == 0 || command->options.together_bytes == 0)) {
-                if (submit_job(command, command->paths.names[next++], &all[i]) && command->async) {
+                if (submit_job(command, command->paths.items[next++], &all[i]) && command->async) {
                     all[i].id = 0;
                 }
             }
@@ -665,9 +644,9 @@ static void recheck_all(struct command *command)
     command->failed = command->unsubmitted;
     command->named_before = command->named;
     command->named = (struct named){0};
-    free_names(&command->paths);
+    text_list_deinit(&command->paths);
     command->paths = command->begun;
-    command->begun = (struct names){0};
+    command->begun = (struct text_list){0};
     run_all(command);
 }
 
@@ -685,7 +664,7 @@ static void print_summary(struct command *command)
 
     cli_progress_clear();
     for (size_t i = 0; i < named->reasons.count; i++) {
-        report_failure(command, named->paths.names[i], named->reasons.names[i]);
+        report_failure(command, named->paths.items[i], named->reasons.items[i]);
     }
     if (command->json) {
         print_json(&sums, command->trouble ? "FAILED" : "SUCCEEDED", command->failures);
@@ -719,12 +698,12 @@ static int run_distributed_load(struct cli *cli, int argc, char **argv)
         code = command.trouble ? SOME_FAILED : 0;
         json_decref(command.failures);
     }
-    free_names(&command.paths);
-    free_names(&command.begun);
+    text_list_deinit(&command.paths);
+    text_list_deinit(&command.begun);
     free_named(&command.named);
     free_named(&command.named_before);
     for (size_t i = 0; i < WORKER_LISTS; i++) {
-        free_names(&command.workers[i]);
+        text_list_deinit(&command.workers[i]);
     }
     return code;
 }

@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "cli/cli.h"
+#include "common/base/array.h"
 #include "common/base/times.h"
 
 /* --- ls --- */
@@ -99,15 +100,8 @@ static bool ls_keep(struct ls *ls, const struct alx_status *status)
     size_t bytes;
     FILE *out;
 
-    if (ls->count == ls->capacity) {
-        size_t capacity = ls->capacity == 0 ? 64 : ls->capacity * 2;
-        struct ls_line *lines = realloc(ls->lines, capacity * sizeof(*lines));
-
-        if (lines == NULL) {
-            return false;
-        }
-        ls->lines = lines;
-        ls->capacity = capacity;
+    if (!ARRAY_RESERVE(ls->lines, ls->capacity, ls->count + 1)) {
+        return false;
     }
     line = &ls->lines[ls->count];
     *line = (struct ls_line){.key_number = ls_number(ls, status)};

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "cli/cli.h"
+#include "common/base/array.h"
 #include "common/base/list.h"
 #include "common/base/pool.h"
 
@@ -117,16 +118,9 @@ static void add_found(void *context, const char *path)
 {
     struct check *check = context;
 
-    if (check->count == check->capacity) {
-        size_t capacity = check->capacity * 2 + 64;
-        struct repair *grown = realloc(check->found, capacity * sizeof(*grown));
-
-        if (grown == NULL) {
-            check->out_of_memory = true;
-            return;
-        }
-        check->found = grown;
-        check->capacity = capacity;
+    if (!ARRAY_RESERVE(check->found, check->capacity, check->count + 1)) {
+        check->out_of_memory = true;
+        return;
     }
     check->found[check->count] = (struct repair){.check = check, .path = strdup(path)};
     check->out_of_memory = check->out_of_memory || check->found[check->count++].path == NULL;

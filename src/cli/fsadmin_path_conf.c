@@ -6,6 +6,7 @@
 #include "cli/cli.h"
 #include "client/admin/admin.h"
 #include "client/meta/path_defaults.h"
+#include "common/base/array.h"
 #include "common/base/path.h"
 
 #define PROPERTIES_MAX 128u
@@ -21,16 +22,9 @@ static void add_default(void *context, const struct alx_path_property *property)
 {
     struct defaults *all = context;
 
-    if (all->count == all->capacity) {
-        size_t capacity = all->capacity * 2 + 16;
-        struct alx_path_property *grown = realloc(all->list, capacity * sizeof(*grown));
-
-        if (grown == NULL) {
-            all->out_of_memory = true;
-            return;
-        }
-        all->list = grown;
-        all->capacity = capacity;
+    if (!ARRAY_RESERVE(all->list, all->capacity, all->count + 1)) {
+        all->out_of_memory = true;
+        return;
     }
     struct alx_path_property *kept = &all->list[all->count++];
     *kept = (struct alx_path_property){strdup(property->path), strdup(property->key),

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/array.h"
 #include "common/base/crc32c.h"
 #include "common/base/io_memory.h"
 #include "common/base/list.h"
@@ -41,34 +42,13 @@ const char stress_tree_help[] =
 struct tree_run {
     struct load load;
     const char *root;
-    char **names; /* owned; each begins with '/' */
-    size_t name_count, name_capacity;
-    uint8_t *buffers; /* BUFFER_BYTES per thread */
+    struct text_list names; /* each begins with '/' */
+    uint8_t *buffers;       /* BUFFER_BYTES per thread */
     bool with_digest;
     _Atomic uint64_t digest;
 };
 
 /* --- Collecting files --- */
-
-static enum alx_code add_name(struct tree_run *run, const char *name, struct alx_error *err)
-{
-    if (run->name_count == run->name_capacity) {
-        size_t capacity = 2 * run->name_capacity + 1024;
-        char **names = reallocarray(run->names, capacity, sizeof(*names));
-
-        if (names == NULL) {
-            return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-        }
-        run->names = names;
-        run->name_capacity = capacity;
-    }
-    run->names[run->name_count] = strdup(name);
-    if (run->names[run->name_count] == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    }
-    run->name_count++;
-    return ALX_OK;
-}
 
 /* Collect regular files until they total @limit_bytes. Symlinks below @top are not followed. */
 static enum alx_code find_files(struct tree_run *run, const char *top, uint64_t limit_bytes,
@@ -85,21 +65,18 @@ static enum alx_code find_files(struct tree_run *run, const char *top, uint64_t 
         if (entry->fts_info == FTS_DNR || entry->fts_info == FTS_ERR || entry->fts_info == FTS_NS) {
             code = alx_from_errno(err, entry->fts_errno, "%s", entry->fts_path);
         } else if (entry->fts_info == FTS_F && entry->fts_level > 0) {
-            code = add_name(run, entry->fts_path + top_bytes, err);
+            if (!text_list_add(&run->names, entry->fts_path + top_bytes)) {
+                code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
+            }
             bytes += (uint64_t)entry->fts_statp->st_size;
         }
     }
     if (walk != NULL) {
         (void)fts_close(walk); /* read-only */
     }
-    return code == ALX_OK && run->name_count == 0
+    return code == ALX_OK && run->names.count == 0
                ? alx_fail(err, ALX_FAILED_PRECONDITION, "there is no file below %s", top)
                : code;
-}
-
-static int by_name(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
 static void shuffle(char **names, size_t count)
@@ -120,7 +97,7 @@ static enum alx_code read_file(struct load *load, unsigned thread, uint64_t numb
 {
     struct tree_run *run = container_of(load, struct tree_run, load);
     uint8_t *buffer = run->buffers + (size_t)thread * BUFFER_BYTES;
-    const char *name = run->names[number];
+    const char *name = run->names.items[number];
     char path[2 * PATH_BUFFER_BYTES];
     enum alx_code code;
     uint64_t bytes = 0;
@@ -167,12 +144,12 @@ static enum alx_code setup_run(const struct stress *stress, struct tree_run *run
                    limit_bytes > 0 ? limit_bytes : UINT64_MAX, err) != ALX_OK) {
         return err->code;
     }
-    qsort(run->names, run->name_count, sizeof(*run->names), by_name);
+    sort_texts(run->names.items, run->names.count);
     if (params_has(params, "shuffle")) {
-        shuffle(run->names, run->name_count);
+        shuffle(run->names.items, run->names.count);
     }
     run->load.step = read_file;
-    run->load.step_count = (int64_t)run->name_count;
+    run->load.step_count = (int64_t)run->names.count;
     run->buffers = io_memory_new((size_t)run->load.threads * BUFFER_BYTES);
     return run->buffers != NULL ? ALX_OK : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
 }
@@ -213,10 +190,7 @@ static enum alx_code measure_tree(struct stress *stress, int argc, char **argv, 
     if (code == ALX_OK) {
         put_result(run, result);
     }
-    for (size_t i = 0; i < run->name_count; i++) {
-        free(run->names[i]);
-    }
-    free(run->names);
+    text_list_deinit(&run->names);
     free(run->buffers);
     json_decref(run->load.errors);
     free(run);

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/log.h"
 #include "common/base/map.h"
 #include "common/base/times.h"
@@ -342,17 +343,10 @@ static void deinit_listing(struct listing *listing)
 
 static bool add_child(struct listing *listing, const char *name, bool is_directory)
 {
-    size_t capacity = listing->capacity == 0 ? 64 : listing->capacity * 2;
     char *copy;
 
-    if (listing->count == listing->capacity) {
-        struct child *children = realloc(listing->children, capacity * sizeof(children[0]));
-
-        if (children == NULL) {
-            return false;
-        }
-        listing->children = children;
-        listing->capacity = capacity;
+    if (!ARRAY_RESERVE(listing->children, listing->capacity, listing->count + 1)) {
+        return false;
     }
     copy = strdup(name);
     if (copy == NULL) {

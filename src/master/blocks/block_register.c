@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/assert.h"
 #include "common/base/ids.h"
 #include "common/base/log.h"
@@ -146,15 +147,9 @@ block_master_register_begin(struct block_master *blocks,
 
 static bool remember_unknown(struct block_registration *registration, uint64_t block_id)
 {
-    if (registration->unknown_count == registration->unknown_capacity) {
-        size_t capacity = registration->unknown_capacity * 2 + 64;
-        uint64_t *grown = realloc(registration->unknown, capacity * sizeof(*grown));
-
-        if (grown == NULL) {
-            return false;
-        }
-        registration->unknown = grown;
-        registration->unknown_capacity = capacity;
+    if (!ARRAY_RESERVE(registration->unknown, registration->unknown_capacity,
+                       registration->unknown_count + 1)) {
+        return false;
     }
     registration->unknown[registration->unknown_count++] = block_id;
     return true;

@@ -4,12 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FOUND_MAX 100000u /* paths per reply */
+#include "common/base/array.h"
 
-static int compare_paths(const void *left, const void *right)
-{
-    return strcmp(*(const char *const *)left, *(const char *const *)right);
-}
+#define FOUND_MAX 100000u /* paths per reply */
 
 static void check_waiting(struct fs_call *call)
 {
@@ -18,8 +15,8 @@ static void check_waiting(struct fs_call *call)
     struct sync_findings findings = {.arena = call->arena, .count_max = FOUND_MAX};
     enum alx_code code = ufs_sync_check(call->master->sync, call->path, &findings, &call->err);
 
-    if (code == ALX_OK && findings.count > 0) {
-        qsort(findings.paths, findings.count, sizeof(*findings.paths), compare_paths);
+    if (code == ALX_OK) {
+        sort_texts(findings.paths, findings.count);
     }
     reply.n_inconsistentpaths = findings.count;
     reply.inconsistentpaths = findings.paths;

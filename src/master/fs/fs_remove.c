@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/array.h"
 #include "common/base/aside.h"
 #include "common/base/log.h"
 #include "common/base/messages.h"
@@ -118,41 +119,21 @@ static void propose_or_undo(struct fs_call *call)
 /* --- The UFS's tree --- */
 
 struct names {
-    char **names; /* owned, directories end in '/' */
-    size_t count, capacity;
+    struct text_list list; /* directories end in '/' */
     bool failed;
 };
-
-static void names_free(struct names *names)
-{
-    for (size_t i = 0; i < names->count; i++) {
-        free(names->names[i]);
-    }
-    free(names->names);
-}
 
 static bool names_add(void *context, const char *name, const struct ufs_status *status)
 {
     struct names *names = context;
     char *text = NULL;
 
-    if (names->count == names->capacity) {
-        size_t capacity = names->capacity * 2 + 64;
-        char **grown = realloc(names->names, capacity * sizeof(*grown));
-
-        if (grown == NULL) {
-            names->failed = true;
-            return false;
-        }
-        names->names = grown;
-        names->capacity = capacity;
+    names->failed = asprintf(&text, "%s%s", name, status->type == UFS_DIRECTORY ? "/" : "") < 0;
+    if (!names->failed) {
+        names->failed = !text_list_add(&names->list, text);
+        free(text);
     }
-    if (asprintf(&text, "%s%s", name, status->type == UFS_DIRECTORY ? "/" : "") < 0) {
-        names->failed = true;
-        return false;
-    }
-    names->names[names->count++] = text;
-    return true;
+    return !names->failed;
 }
 
 /* NOT_FOUND yields an empty list. */
@@ -242,9 +223,9 @@ static enum alx_code check_names(struct fs_call *call, const struct directory *d
     enum alx_code code = list_names(call, path, &names);
     char child_path[PATH_BUFFER_BYTES];
 
-    for (size_t i = 0; code == ALX_OK && i < names.count; i++) {
+    for (size_t i = 0; code == ALX_OK && i < names.list.count; i++) {
         struct inode_view child;
-        const char *name = names.names[i];
+        const char *name = names.list.items[i];
 
         namespace_rdlock(call->master->ns);
         bool known =
@@ -260,7 +241,7 @@ static enum alx_code check_names(struct fs_call *call, const struct directory *d
                        : fail_unknown(call, path, name);
         }
     }
-    names_free(&names);
+    text_list_deinit(&names.list);
     return code;
 }
 
@@ -322,12 +303,12 @@ static enum alx_code delete_files(struct fs_call *call, const char *path, struct
     char child_path[PATH_BUFFER_BYTES];
     size_t files = 0;
 
-    for (size_t i = 0; code == ALX_OK && i < names.count; i++) {
-        char *name = names.names[i];
+    for (size_t i = 0; code == ALX_OK && i < names.list.count; i++) {
+        char *name = names.list.items[i];
 
         if (!is_directory(name)) {
-            names.names[i] = names.names[files]; /* the files come first */
-            names.names[files++] = name;
+            names.list.items[i] = names.list.items[files]; /* the files come first */
+            names.list.items[files++] = name;
         } else if (join_name(path, name, child_path)) {
             code = push_directory(call, todo, child_path, 0);
         } else {
@@ -335,10 +316,10 @@ static enum alx_code delete_files(struct fs_call *call, const char *path, struct
         }
     }
     if (code == ALX_OK) {
-        code =
-            ufs_delete_files(call->ufs, path, (const char *const *)names.names, files, &call->err);
+        code = ufs_delete_files(call->ufs, path, (const char *const *)names.list.items, files,
+                                &call->err);
     }
-    names_free(&names);
+    text_list_deinit(&names.list);
     return code;
 }
 

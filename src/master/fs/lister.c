@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/path.h"
 #include "master/fs/file_info.h"
 #include "master/fs/fs_call.h"
@@ -47,15 +48,8 @@ struct lister {
 static bool push_frame(struct lister *lister, uint64_t id, const char *path, const char *after,
                        size_t after_bytes)
 {
-    if (lister->depth == lister->capacity) {
-        size_t capacity = lister->capacity * 2 + 4;
-        struct frame *grown = realloc(lister->frames, capacity * sizeof(*grown));
-
-        if (grown == NULL) {
-            return false;
-        }
-        lister->frames = grown;
-        lister->capacity = capacity;
+    if (!ARRAY_RESERVE(lister->frames, lister->capacity, lister->depth + 1)) {
+        return false;
     }
     struct frame *frame = &lister->frames[lister->depth];
     frame->id = id;

@@ -2,18 +2,13 @@
 
 #include <stdlib.h>
 
+#include "common/base/array.h"
+
 void id_stack_push(struct id_stack *stack, uint64_t id)
 {
-    if (stack->count == stack->capacity) {
-        size_t capacity = stack->capacity * 2 + 64;
-        uint64_t *grown = realloc(stack->ids, capacity * sizeof(*grown));
-
-        if (grown == NULL) {
-            stack->failed = true;
-            return;
-        }
-        stack->ids = grown;
-        stack->capacity = capacity;
+    if (!ARRAY_RESERVE(stack->ids, stack->capacity, stack->count + 1)) {
+        stack->failed = true;
+        return;
     }
     stack->ids[stack->count++] = id;
 }

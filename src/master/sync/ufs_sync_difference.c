@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/ids.h"
 #include "common/base/messages.h"
 #include "common/base/times.h"
@@ -284,15 +285,8 @@ enum alx_code sync_note(struct sync_run *run, const char *path)
     if (findings->count == findings->count_max) {
         return ALX_OK;
     }
-    if (findings->count == findings->capacity) {
-        size_t capacity = findings->capacity * 2 + 64;
-        char **grown = realloc(findings->paths, capacity * sizeof(*grown));
-
-        if (grown == NULL) {
-            return sync_no_memory(run);
-        }
-        findings->paths = grown;
-        findings->capacity = capacity;
+    if (!ARRAY_RESERVE(findings->paths, findings->capacity, findings->count + 1)) {
+        return sync_no_memory(run);
     }
     findings->paths[findings->count] = arena_strdup(findings->arena, path);
     return findings->paths[findings->count++] == NULL ? sync_no_memory(run) : ALX_OK;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/log.h"
 #include "common/base/path.h"
 #include "master/sync/ufs_sync_run.h"
@@ -41,16 +42,9 @@ bool sync_listing_add(struct sync_listing *listing, const char *name,
         listing->too_long = true;
         return false;
     }
-    if (listing->count == listing->capacity) {
-        size_t capacity = listing->capacity * 2 + 8;
-        struct sync_child *grown = realloc(listing->children, capacity * sizeof(*grown));
-
-        if (grown == NULL) {
-            listing->out_of_memory = true;
-            return false;
-        }
-        listing->children = grown;
-        listing->capacity = capacity;
+    if (!ARRAY_RESERVE(listing->children, listing->capacity, listing->count + 1)) {
+        listing->out_of_memory = true;
+        return false;
     }
     struct sync_child *last = listing->count > 0 ? &listing->children[listing->count - 1] : NULL;
     struct sync_child child = {

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/log.h"
 #include "common/base/messages.h"
 #include "common/base/path.h"
@@ -234,18 +235,10 @@ enum alx_code sync_load_path(struct sync_run *run, const char *path)
 
 enum alx_code sync_paths_add(struct sync_paths *paths, const char *path, struct alx_error *err)
 {
-    if (paths->count == paths->capacity) {
-        size_t capacity = paths->capacity * 2 + 64;
-        char **grown = realloc(paths->paths, capacity * sizeof(*grown));
-
-        if (grown == NULL) {
-            return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory to load metadata");
-        }
-        paths->paths = grown;
-        paths->capacity = capacity;
-    }
     char *copy = strdup(path);
-    if (copy == NULL) {
+
+    if (copy == NULL || !ARRAY_RESERVE(paths->paths, paths->capacity, paths->count + 1)) {
+        free(copy);
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory to load metadata");
     }
     paths->paths[paths->count++] = copy;

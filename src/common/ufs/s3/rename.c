@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/ufs/s3/s3_internal.h"
 
 #define DELETED_MAX 1000u /* keys per request */
@@ -251,15 +252,8 @@ static bool note_page(void *context, const struct s3_entry *entries, size_t coun
 {
     struct deletion *deletion = context;
 
-    if (deletion->count + count > deletion->capacity) {
-        size_t capacity = deletion->capacity * 2 + count;
-        struct twin *grown = realloc(deletion->twins, capacity * sizeof(*grown));
-
-        if (grown == NULL) {
-            return out_of_memory(deletion->trees.of.text, &deletion->error) == ALX_OK;
-        }
-        deletion->twins = grown;
-        deletion->capacity = capacity;
+    if (!ARRAY_RESERVE(deletion->twins, deletion->capacity, deletion->count + count)) {
+        return out_of_memory(deletion->trees.of.text, &deletion->error) == ALX_OK;
     }
     for (size_t i = 0; i < count; i++) {
         deletion->twins[deletion->count++] = (struct twin){

@@ -211,7 +211,7 @@ struct s3_upload {
     struct s3_upload_state facts;
     struct s3_batch batch;
     char (*etags)[S3_ETAG_BYTES]; /* one per part, in order; under the batch's lock */
-    unsigned etag_capacity;
+    size_t etag_capacity;
 };
 
 ALX_MUST_USE enum alx_code s3_upload_begin(struct s3_upload *upload, struct s3 *s3, const char *key,

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/assert.h"
 #include "common/base/times.h"
 #include "common/http/text.h"
@@ -86,16 +87,7 @@ struct s3_batch_call *s3_upload_part(struct s3_upload *upload)
     bool ok = part != NULL;
 
     (void)pthread_mutex_lock(&upload->batch.lock);
-    if (ok && upload->facts.part_count == upload->etag_capacity) {
-        unsigned capacity = upload->etag_capacity * 2 + 16;
-        void *grown = realloc(upload->etags, capacity * sizeof(upload->etags[0]));
-
-        ok = grown != NULL;
-        if (ok) {
-            upload->etags = grown;
-            upload->etag_capacity = capacity;
-        }
-    }
+    ok = ok && ARRAY_RESERVE(upload->etags, upload->etag_capacity, upload->facts.part_count + 1);
     (void)pthread_mutex_unlock(&upload->batch.lock);
     if (!ok) {
         free(part);

@@ -13,6 +13,7 @@
 
 #include <expat.h>
 
+#include "common/base/array.h"
 #include "common/http/text.h"
 
 /* Expat 2.9 deprecates XML_GetCurrentByteIndex(), but older versions lack its successor. */
@@ -273,15 +274,8 @@ struct reading {
 
 static bool add_entry(struct reading *reading, bool prefix)
 {
-    if (reading->count == reading->capacity) {
-        size_t capacity = reading->capacity * 2 + 1000;
-        struct s3_entry *grown = realloc(reading->entries, capacity * sizeof(*grown));
-
-        if (grown == NULL) {
-            return false;
-        }
-        reading->entries = grown;
-        reading->capacity = capacity;
+    if (!ARRAY_RESERVE(reading->entries, reading->capacity, reading->count + 1)) {
+        return false;
     }
     reading->now.prefix = prefix;
     if (reading->now.key != NULL) {
