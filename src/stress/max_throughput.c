@@ -129,7 +129,7 @@ static enum alx_code find_highest(struct search *search, int64_t first, int64_t 
 static enum alx_code count_hosts(const struct stress *stress, int64_t *out_count,
                                  struct alx_error *err)
 {
-    FILE *lines = tmpfile();
+    FILE *lines;
     bool listed;
     int letter;
 
@@ -137,6 +137,7 @@ static enum alx_code count_hosts(const struct stress *stress, int64_t *out_count
     if (!params_has(&stress->base, "cluster")) {
         return ALX_OK;
     }
+    lines = tmpfile();
     if (lines == NULL) {
         return alx_from_errno(err, errno, "creating a temporary file");
     }

@@ -224,12 +224,12 @@ static enum alx_code run_cluster(struct stress *stress, int argc, char **argv, j
 {
     int64_t delay_ms = params_number(&stress->base, "cluster-start-delay");
     const char **arguments = calloc((size_t)argc + 6, sizeof(*arguments));
-    FILE *lines = tmpfile();
+    FILE *lines = arguments == NULL ? NULL : tmpfile();
     char start[48];
     int count = 0;
     bool done;
 
-    if (arguments == NULL || lines == NULL) {
+    if (lines == NULL) {
         free(arguments);
         return alx_from_errno(err, errno, "creating a temporary file");
     }

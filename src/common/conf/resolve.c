@@ -281,14 +281,16 @@ enum alx_code conf_resolve(struct conf *conf, const struct conf_entry *entry,
                            struct conf_value **out_value, struct alx_error *err)
 {
     struct conf_value *value = arena_zalloc(conf->arena, sizeof(*value));
-    const struct conf_raw *raw = conf_effective_raw(entry, &value->source);
+    enum conf_source source;
+    const struct conf_raw *raw = conf_effective_raw(entry, &source);
     struct substitution sub = {.conf = conf, .err = err};
     enum alx_code code = ALX_OK;
 
     if (value == NULL ||
-        (value->source_text = source_text(conf->arena, entry->name, value->source, raw)) == NULL) {
+        (value->source_text = source_text(conf->arena, entry->name, source, raw)) == NULL) {
         return conf_out_of_memory(err);
     }
+    value->source = source;
     fill_unset(entry->row, value);
     value->text = raw->text;
     if (raw->text != NULL && strstr(raw->text, "${") != NULL) {
