@@ -9,8 +9,7 @@
 #define CLIENT_PARAMS(P)                                                                           \
     P(CHOICE, "operation", "=Write|ReadArray|ReadByteBuffer|ReadFully|PosRead|PosReadFully",       \
       "mOperation", NULL,                                                                          \
-      "Write creates the files for the other operations, which name Java client APIs and are "     \
-      "identical here")                                                                            \
+      "Write creates the files that the other operations read; those are all the same here")       \
     P(COUNTS, "threads", "=<n>,...", "mThreads", "1",                                              \
       "number of threads (1); a list runs once per number")                                        \
     P(COUNT, "clients", "=<n>", "mClients", "1", "number of clients that the threads share (1)")   \

@@ -17,11 +17,11 @@
 
 #define RPC_PARAMS(P)                                                                              \
     P(COUNT, "concurrency", "=<n>", "mConcurrency", "2", "number of simulated workers (2)")        \
-    P(MS, "duration", "=<duration>", "mDuration", "5s", "how long they repeat the call (5s)")
+    P(MS, "duration", "=<duration>", "mDuration", "5s", "how long the workers repeat the call (5s)")
 #define WORKER_PARAMS(P)                                                                           \
     RPC_PARAMS(P)                                                                                  \
     P(TIERS, "tiers", "=<n>,...;<n>,...", "mTiers", "1000",                                        \
-      "blocks per worker in the directories of up to three tiers (1000)")
+      "blocks in each storage directory of a worker; ';' separates up to three tiers (1000)")
 #define PINNED_PARAMS(P)                                                                           \
     RPC_PARAMS(P)                                                                                  \
     P(COUNT, "num-files", "=<n>", "mNumFiles", "100", "number of pinned files (100)")              \
@@ -46,8 +46,8 @@ const char stress_stream_help[] =
 const char stress_heartbeat_usage[] =
     "workerHeartbeat" WORKER_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
 const char stress_heartbeat_help[] =
-    "Measures heartbeats of workers that each time report all blocks as new." SIMULATED
-        WORKER_PARAMS(PARAM_HELP) STRESS_PARAMS(PARAM_HELP);
+    "Measures worker heartbeats. Each one reports all blocks as new." SIMULATED WORKER_PARAMS(
+        PARAM_HELP) STRESS_PARAMS(PARAM_HELP);
 const char stress_pinned_usage[] =
     "getPinnedFileIds" PINNED_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
 const char stress_pinned_help[] =

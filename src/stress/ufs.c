@@ -27,7 +27,7 @@ const char stress_ufs_usage[] = "ufs" UFS_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARA
 const char stress_ufs_test_usage[] =
     "runUfsIOTest" UFS_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
 const char stress_ufs_help[] =
-    "Measures how fast an under file system is, without Alluxio." UFS_PARAMS(PARAM_HELP)
+    "Measures the throughput of an under file system, bypassing the cache." UFS_PARAMS(PARAM_HELP)
         STRESS_PARAMS(PARAM_HELP);
 
 #define BUFFER_BYTES (8u << 20)
