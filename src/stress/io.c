@@ -41,7 +41,7 @@ enum alx_code io_open(const struct stress *stress, const char *base, struct io *
 void io_close(struct io *io)
 {
     targets_close(&io->targets);
-    target_content_deinit(&io->content);
+    free(io->content.data);
     json_decref(io->load.errors);
 }
 
@@ -64,8 +64,7 @@ static enum alx_code begin_range(struct io *io, unsigned index, struct alx_error
     if (io->next(io, index, thread->turn++, &range, err) != ALX_OK) {
         return err->code;
     }
-    if (thread->file != NULL &&
-        (range.always_reopen || strcmp(range.path, thread->range.path) != 0) &&
+    if (thread->file != NULL && strcmp(range.path, thread->range.path) != 0 &&
         close_file(thread, err) != ALX_OK) {
         return err->code;
     }

@@ -9,8 +9,7 @@
 /* A byte range of a file. Consecutive ranges of the same file reuse the open file. */
 struct io_range {
     char path[PATH_BUFFER_BYTES];
-    uint64_t from, to;  /* a read also stops at the end of the file */
-    bool always_reopen; /* always reopen the file */
+    uint64_t from, to; /* a read also stops at the end of the file */
 };
 
 struct io;

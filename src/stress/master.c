@@ -126,38 +126,6 @@ static void tree_path(const struct master_run *run, uint64_t number, char out[PA
 
 /* --- Operations --- */
 
-static enum alx_code create_file(struct master_run *run, struct target *target, const char *path,
-                                 struct alx_error *err)
-{
-    return target_write_file(target, path, &run->content, err);
-}
-
-static enum alx_code create_dir(struct master_run *run, struct target *target, const char *path,
-                                struct alx_error *err)
-{
-    (void)run;
-    return target_mkdir(target, path, err);
-}
-
-static enum alx_code get_status(struct master_run *run, struct target *target, const char *path,
-                                struct alx_error *err)
-{
-    bool directory;
-
-    (void)run;
-    return target_stat(target, path, &directory, err);
-}
-
-static enum alx_code open_file(struct master_run *run, struct target *target, const char *path,
-                               struct alx_error *err)
-{
-    struct target_file *file;
-
-    (void)run;
-    return target_open_file(target, path, &file, err) == ALX_OK ? target_close_file(file, err)
-                                                                : err->code;
-}
-
 static enum alx_code list_dir(struct master_run *run, struct target *target, const char *path,
                               struct alx_error *err)
 {
@@ -173,106 +141,73 @@ static enum alx_code list_dir(struct master_run *run, struct target *target, con
                           (unsigned long long)count, (unsigned long long)run->fixed_count);
 }
 
-static enum alx_code set_attribute(struct master_run *run, struct target *target, const char *path,
-                                   struct alx_error *err)
-{
-    (void)run;
-    return target_chmod(target, path, 0777, err);
-}
-
-static enum alx_code rename_file(struct master_run *run, struct target *target, const char *path,
-                                 struct alx_error *err)
+/* Make one call of an operation through the client library or a FUSE mount. */
+static enum alx_code make_call(struct master_run *run, struct target *target, enum master_call call,
+                               const char *path, struct alx_error *err)
 {
     char to[PATH_BUFFER_BYTES + 8];
-
-    (void)run;
-    (void)snprintf(to, sizeof(to), "%s-renamed", path);
-    return target_rename(target, path, to, err);
-}
-
-static enum alx_code delete_file(struct master_run *run, struct target *target, const char *path,
-                                 struct alx_error *err)
-{
-    (void)run;
-    return target_remove(target, path, err);
-}
-
-static enum alx_code create_and_delete(struct master_run *run, struct target *target,
-                                       const char *path, struct alx_error *err)
-{
-    return create_file(run, target, path, err) == ALX_OK ? target_remove(target, path, err)
-                                                         : err->code;
-}
-
-static enum alx_code create_read_update_delete(struct master_run *run, struct target *target,
-                                               const char *path, struct alx_error *err)
-{
+    struct target_file *file;
     bool directory;
 
-    if (create_file(run, target, path, err) != ALX_OK ||
-        target_stat(target, path, &directory, err) != ALX_OK ||
-        target_chmod(target, path, 0777, err) != ALX_OK ||
-        target_stat(target, path, &directory, err) != ALX_OK) {
-        return err->code;
+    switch (call) {
+    case MASTER_CALL_CREATE:
+        return target_write_file(target, path, &run->content, err);
+    case MASTER_CALL_MKDIR:
+        return target_mkdir(target, path, err);
+    case MASTER_CALL_STATUS:
+        return target_stat(target, path, &directory, err);
+    case MASTER_CALL_OPEN:
+        return target_open_file(target, path, &file, err) == ALX_OK ? target_close_file(file, err)
+                                                                    : err->code;
+    case MASTER_CALL_LIST:
+        return list_dir(run, target, path, err);
+    case MASTER_CALL_CHMOD:
+        return target_chmod(target, path, 0777, err);
+    case MASTER_CALL_RENAME:
+        (void)snprintf(to, sizeof(to), "%s-renamed", path);
+        return target_rename(target, path, to, err);
+    case MASTER_CALL_REMOVE:
+        return target_remove(target, path, err);
+    case MASTER_CALL_LOAD_METADATA:
+        return target_load_metadata(target, path, err);
+    default:
+        return ALX_OK; /* creating the file has completed it */
     }
-    return target_remove(target, path, err);
-}
-
-static enum alx_code load_metadata(struct master_run *run, struct target *target, const char *path,
-                                   struct alx_error *err)
-{
-    (void)run;
-    return target_load_metadata(target, path, err);
 }
 
 #define CALLS_MAX 8u
 
 static const struct operation {
     const char *name;
-    enum alx_code (*run)(struct master_run *run, struct target *target, const char *path,
-                         struct alx_error *err);
     void (*path)(const struct master_run *run, uint64_t number, char out[PATH_BUFFER_BYTES]);
     const char *folder; /* under --base */
     bool makes;         /* starts with an empty folder */
-    enum master_call
-        calls[CALLS_MAX]; /* equivalent raw RPCs; none: always use the client library */
+    enum master_call calls[CALLS_MAX];
 } operations[] = {
-    {"CreateFile",
-     create_file,
-     new_path,
-     "files",
-     true,
-     {MASTER_CALL_CREATE, MASTER_CALL_COMPLETE}},
-    {"CreateDir", create_dir, new_path, "dirs", true, {MASTER_CALL_MKDIR}},
-    {"GetFileStatus", get_status, fixed_path, "files", false, {MASTER_CALL_STATUS}},
+    {"CreateFile", new_path, "files", true, {MASTER_CALL_CREATE, MASTER_CALL_COMPLETE}},
+    {"CreateDir", new_path, "dirs", true, {MASTER_CALL_MKDIR}},
+    {"GetFileStatus", fixed_path, "files", false, {MASTER_CALL_STATUS}},
     /* The status includes the block locations, and opening needs no further RPC. */
-    {"GetBlockLocations", get_status, fixed_path, "files", false, {MASTER_CALL_STATUS}},
-    {"OpenFile", open_file, fixed_path, "files", false, {MASTER_CALL_STATUS}},
-    {"ListDir", list_dir, fixed_directory, "files", false, {MASTER_CALL_LIST}},
-    {"ListDirLocated", list_dir, fixed_directory, "files", false, {MASTER_CALL_LIST}},
-    {"SetAttribute", set_attribute, fixed_path, "files", false, {MASTER_CALL_CHMOD}},
-    {"RenameFile", rename_file, new_path, "files", false, {MASTER_CALL_RENAME}},
-    {"DeleteFile", delete_file, new_path, "files", false, {MASTER_CALL_REMOVE}},
+    {"GetBlockLocations", fixed_path, "files", false, {MASTER_CALL_STATUS}},
+    {"OpenFile", fixed_path, "files", false, {MASTER_CALL_OPEN}},
+    {"ListDir", fixed_directory, "files", false, {MASTER_CALL_LIST}},
+    {"ListDirLocated", fixed_directory, "files", false, {MASTER_CALL_LIST}},
+    {"SetAttribute", fixed_path, "files", false, {MASTER_CALL_CHMOD}},
+    {"RenameFile", new_path, "files", false, {MASTER_CALL_RENAME}},
+    {"DeleteFile", new_path, "files", false, {MASTER_CALL_REMOVE}},
     {"CreateDeleteFile",
-     create_and_delete,
      new_path,
      "files",
      true,
      {MASTER_CALL_CREATE, MASTER_CALL_COMPLETE, MASTER_CALL_REMOVE}},
     {"CRURD",
-     create_read_update_delete,
      new_path,
      "files",
      true,
      {MASTER_CALL_CREATE, MASTER_CALL_COMPLETE, MASTER_CALL_STATUS, MASTER_CALL_CHMOD,
       MASTER_CALL_STATUS, MASTER_CALL_REMOVE}},
-    {"CreateTree",
-     create_file,
-     tree_path,
-     "trees",
-     true,
-     {MASTER_CALL_CREATE, MASTER_CALL_COMPLETE}},
-    {"LoadMetadata", load_metadata, subtree_path, "trees", false, {MASTER_CALL_NONE}},
+    {"CreateTree", tree_path, "trees", true, {MASTER_CALL_CREATE, MASTER_CALL_COMPLETE}},
+    {"LoadMetadata", subtree_path, "trees", false, {MASTER_CALL_LOAD_METADATA}},
 };
 
 /* The path callback for raw RPCs. */
@@ -344,9 +279,9 @@ static enum alx_code prepare_base(struct target *target, const char *base,
     }
     code = target_stat(target, base, &directory, err);
     if (code == ALX_NOT_FOUND || !directory) {
-        return alx_fail(err, ALX_FAILED_PRECONDITION,
-                        "there is no directory %s: run --operation %s first", base,
-                        operation->run == load_metadata ? "CreateTree" : "CreateFile");
+        return alx_fail(
+            err, ALX_FAILED_PRECONDITION, "there is no directory %s: run --operation %s first",
+            base, operation->calls[0] == MASTER_CALL_LOAD_METADATA ? "CreateTree" : "CreateFile");
     }
     return code;
 }
@@ -361,7 +296,7 @@ static enum alx_code prepare(struct stress *stress, struct alx_error *err)
     struct tree tree;
     enum alx_code code;
 
-    if (operation->run == load_metadata &&
+    if (operation->calls[0] == MASTER_CALL_LOAD_METADATA &&
         params_is(&stress->params, "client-type", "AlluxioPOSIX")) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
                         "--operation LoadMetadata is not for --client-type AlluxioPOSIX");
@@ -394,11 +329,16 @@ static enum alx_code step(struct load *load, unsigned thread, uint64_t number, u
                           struct alx_error *err)
 {
     struct master_run *run = container_of(load, struct master_run, load);
+    const enum master_call *call = run->operation->calls;
     char path[PATH_BUFFER_BYTES];
+    enum alx_code code = ALX_OK;
 
     (void)out_bytes;
     run->operation->path(run, number, path);
-    return run->operation->run(run, targets_of(&run->targets, thread), path, err);
+    for (; code == ALX_OK && *call != MASTER_CALL_NONE; call++) {
+        code = make_call(run, targets_of(&run->targets, thread), *call, path, err);
+    }
+    return code;
 }
 
 static enum alx_code setup_run(struct stress *stress, struct master_run *run, struct alx_error *err)
@@ -439,7 +379,7 @@ static enum alx_code setup_run(struct stress *stress, struct master_run *run, st
         return err->code;
     }
     if (params_is(&stress->params, "client-type", "AlluxioNative") &&
-        run->operation->calls[0] != MASTER_CALL_NONE) {
+        run->operation->calls[0] != MASTER_CALL_LOAD_METADATA) {
         const struct master_calls_options options = {.stress = stress,
                                                      .load = &run->load,
                                                      .calls = run->operation->calls,
@@ -469,7 +409,7 @@ static enum alx_code run_master(struct stress *stress, json_t *task, struct alx_
     if (run != NULL) {
         master_calls_close(run->calls);
         targets_close(&run->targets);
-        target_content_deinit(&run->content);
+        free(run->content.data);
         json_decref(run->load.errors);
     }
     free(run);

@@ -139,6 +139,7 @@ static const struct {
     [MASTER_CALL_COMPLETE] = {SERVICE "CompleteFile", pack_complete},
     [MASTER_CALL_MKDIR] = {SERVICE "CreateDirectory", pack_mkdir},
     [MASTER_CALL_STATUS] = {SERVICE "GetStatus", pack_path},
+    [MASTER_CALL_OPEN] = {SERVICE "GetStatus", pack_path},
     [MASTER_CALL_LIST] = {SERVICE "ListStatusPartial", pack_path},
     [MASTER_CALL_CHMOD] = {SERVICE "SetAttribute", pack_chmod},
     [MASTER_CALL_RENAME] = {SERVICE "Rename", pack_rename},

@@ -16,6 +16,8 @@ enum master_call {
     MASTER_CALL_CHMOD,
     MASTER_CALL_RENAME, /* appends "-renamed" to the path */
     MASTER_CALL_REMOVE,
+    MASTER_CALL_OPEN,          /* as an RPC, the same as MASTER_CALL_STATUS */
+    MASTER_CALL_LOAD_METADATA, /* only through the client library */
 };
 
 struct master_calls;

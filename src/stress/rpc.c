@@ -70,6 +70,7 @@ struct simulated {
 
 struct rpc_run {
     struct load load;
+    const struct stress_bench *bench;
     struct rpc_client *client;
     struct master_link *master;
     struct simulated *workers; /* one per thread */
@@ -331,12 +332,9 @@ static enum alx_code heartbeat(struct rpc_run *run, struct simulated *worker, st
 
 /* --- Steps --- */
 
-static enum alx_code register_once(struct load *load, unsigned thread, bool by_stream,
+static enum alx_code register_once(struct rpc_run *run, struct simulated *worker,
                                    struct alx_error *err)
 {
-    struct rpc_run *run = container_of(load, struct rpc_run, load);
-    struct simulated *worker = &run->workers[thread];
-
     if (worker->registered) {
         return alx_fail(err, ALX_OUT_OF_RANGE, "registered");
     }
@@ -344,50 +342,21 @@ static enum alx_code register_once(struct load *load, unsigned thread, bool by_s
     if (wait_for_lease(run, worker, err) != ALX_OK) {
         return err->code;
     }
-    return by_stream ? register_by_stream(run, worker, err) : register_at_once(run, worker, err);
+    return run->bench == &stress_stream ? register_by_stream(run, worker, err)
+                                        : register_at_once(run, worker, err);
 }
 
-static enum alx_code register_step(struct load *load, unsigned thread, uint64_t number,
-                                   uint64_t *out_bytes, struct alx_error *err)
+static enum alx_code get_pinned(struct rpc_run *run, struct simulated *worker,
+                                struct alx_error *err)
 {
-    (void)number;
-    (void)out_bytes;
-    return register_once(load, thread, false, err);
-}
-
-static enum alx_code stream_step(struct load *load, unsigned thread, uint64_t number,
-                                 uint64_t *out_bytes, struct alx_error *err)
-{
-    (void)number;
-    (void)out_bytes;
-    return register_once(load, thread, true, err);
-}
-
-static enum alx_code heartbeat_step(struct load *load, unsigned thread, uint64_t number,
-                                    uint64_t *out_bytes, struct alx_error *err)
-{
-    struct rpc_run *run = container_of(load, struct rpc_run, load);
-
-    (void)number;
-    (void)out_bytes;
-    return heartbeat(run, &run->workers[thread], err);
-}
-
-static enum alx_code pinned_step(struct load *load, unsigned thread, uint64_t number,
-                                 uint64_t *out_bytes, struct alx_error *err)
-{
-    struct rpc_run *run = container_of(load, struct rpc_run, load);
     Alluxio__Grpc__File__GetPinnedFileIdsPRequest request =
         ALLUXIO__GRPC__FILE__GET_PINNED_FILE_IDS_PREQUEST__INIT;
     Alluxio__Grpc__File__GetPinnedFileIdsPResponse *reply;
     ProtobufCMessage *message;
 
-    (void)number;
-    (void)out_bytes;
-    if (call(run, &run->workers[thread],
-             "/alluxio.grpc.file.FileSystemMasterWorkerService/GetPinnedFileIds", &request.base,
-             &alluxio__grpc__file__get_pinned_file_ids_presponse__descriptor, &message,
-             err) != ALX_OK) {
+    if (call(run, worker, "/alluxio.grpc.file.FileSystemMasterWorkerService/GetPinnedFileIds",
+             &request.base, &alluxio__grpc__file__get_pinned_file_ids_presponse__descriptor,
+             &message, err) != ALX_OK) {
         return err->code;
     }
     reply = (Alluxio__Grpc__File__GetPinnedFileIdsPResponse *)message;
@@ -395,6 +364,21 @@ static enum alx_code pinned_step(struct load *load, unsigned thread, uint64_t nu
                ? ALX_OK
                : alx_fail(err, ALX_FAILED_PRECONDITION, "%zu files are pinned, not %lld",
                           reply->n_pinnedfileids, (long long)run->pinned);
+}
+
+static enum alx_code step(struct load *load, unsigned thread, uint64_t number, uint64_t *out_bytes,
+                          struct alx_error *err)
+{
+    struct rpc_run *run = container_of(load, struct rpc_run, load);
+    struct simulated *worker = &run->workers[thread];
+
+    (void)number;
+    (void)out_bytes;
+    if (run->bench == &stress_pinned) {
+        return get_pinned(run, worker, err);
+    }
+    return run->bench == &stress_heartbeat ? heartbeat(run, worker, err)
+                                           : register_once(run, worker, err);
 }
 
 /* --- The run --- */
@@ -433,7 +417,7 @@ static enum alx_code setup_workers(struct stress *stress, struct rpc_run *run,
                    params_text(&stress->base, "id"));
     for (unsigned i = 0; i < run->load.threads; i++) {
         if (get_id(run, &run->workers[i], host, (int)i + 1, err) != ALX_OK ||
-            (run->load.step == heartbeat_step &&
+            (run->bench == &stress_heartbeat &&
              (wait_for_lease(run, &run->workers[i], err) != ALX_OK ||
               register_at_once(run, &run->workers[i], err) != ALX_OK))) {
             return err->code;
@@ -477,12 +461,9 @@ static void close_workers(struct rpc_run *run)
     json_decref(run->load.errors);
 }
 
-static enum alx_code run_calls(struct stress *stress, json_t *task,
-                               enum alx_code (*step)(struct load *, unsigned, uint64_t, uint64_t *,
-                                                     struct alx_error *),
-                               struct alx_error *err)
+static enum alx_code run_calls(struct stress *stress, json_t *task, struct alx_error *err)
 {
-    struct rpc_run run = {0};
+    struct rpc_run run = {.bench = stress->bench};
     enum alx_code code;
 
     stress_load_init(stress, &run.load);
@@ -494,7 +475,7 @@ static enum alx_code run_calls(struct stress *stress, json_t *task,
     if (code == ALX_OK) {
         code = open_workers(stress, &run, err);
     }
-    if (code == ALX_OK && step == pinned_step) {
+    if (code == ALX_OK && run.bench == &stress_pinned) {
         run.pinned = params_number(&stress->params, "num-files");
     } else if (code == ALX_OK) {
         code = setup_workers(stress, &run, err);
@@ -511,26 +492,6 @@ static enum alx_code run_calls(struct stress *stress, json_t *task,
     deregister_workers(&run);
     close_workers(&run);
     return code;
-}
-
-static enum alx_code run_register(struct stress *stress, json_t *task, struct alx_error *err)
-{
-    return run_calls(stress, task, register_step, err);
-}
-
-static enum alx_code run_stream(struct stress *stress, json_t *task, struct alx_error *err)
-{
-    return run_calls(stress, task, stream_step, err);
-}
-
-static enum alx_code run_heartbeat(struct stress *stress, json_t *task, struct alx_error *err)
-{
-    return run_calls(stress, task, heartbeat_step, err);
-}
-
-static enum alx_code run_pinned(struct stress *stress, json_t *task, struct alx_error *err)
-{
-    return run_calls(stress, task, pinned_step, err);
 }
 
 static void pinned_path(const struct stress *stress, int64_t i, char out[PATH_BUFFER_BYTES])
@@ -656,22 +617,15 @@ static void summarise(const json_t *tasks, json_t *summary)
 #define RPC_BENCH(name)                                                                            \
     .class_name = "alluxio.stress.cli." name "Bench",                                              \
     .task_class = "alluxio.stress.rpc.RpcTaskResult",                                              \
-    .summary_class = "alluxio.stress.rpc.RpcTaskSummary", .summarise = summarise
+    .summary_class = "alluxio.stress.rpc.RpcTaskSummary", .run = run_calls, .summarise = summarise
 #define WORKER_BENCH                                                                               \
     .params_class = "alluxio.stress.rpc.BlockMasterBenchParameters", .params = worker_params,      \
     .param_count = sizeof(worker_params) / sizeof(worker_params[0])
 
-const struct stress_bench stress_register = {RPC_BENCH("RegisterWorker"), WORKER_BENCH,
-                                             .run = run_register};
-const struct stress_bench stress_stream = {RPC_BENCH("StreamRegisterWorker"), WORKER_BENCH,
-                                           .run = run_stream};
-const struct stress_bench stress_heartbeat = {RPC_BENCH("WorkerHeartbeat"), WORKER_BENCH,
-                                              .run = run_heartbeat};
+const struct stress_bench stress_register = {RPC_BENCH("RegisterWorker"), WORKER_BENCH};
+const struct stress_bench stress_stream = {RPC_BENCH("StreamRegisterWorker"), WORKER_BENCH};
+const struct stress_bench stress_heartbeat = {RPC_BENCH("WorkerHeartbeat"), WORKER_BENCH};
 const struct stress_bench stress_pinned = {
-    RPC_BENCH("GetPinnedFileIds"),
-    .params_class = "alluxio.stress.rpc.GetPinnedFileIdsParameters",
-    .params = pinned_params,
-    .param_count = sizeof(pinned_params) / sizeof(pinned_params[0]),
-    .prepare = pin_files,
-    .clean_up = unpin_files,
-    .run = run_pinned};
+    RPC_BENCH("GetPinnedFileIds"), .params_class = "alluxio.stress.rpc.GetPinnedFileIdsParameters",
+    .params = pinned_params,       .param_count = sizeof(pinned_params) / sizeof(pinned_params[0]),
+    .prepare = pin_files,          .clean_up = unpin_files};

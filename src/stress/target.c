@@ -11,6 +11,7 @@
 #include "client/status/client_conf.h"
 #include "client/status/uri.h"
 #include "common/base/clock.h"
+#include "common/base/io.h"
 #include "common/base/io_memory.h"
 #include "common/base/path.h"
 
@@ -408,40 +409,26 @@ enum alx_code target_open_file(struct target *target, const char *path,
 enum alx_code target_write(struct target_file *file, const void *data, size_t bytes,
                            struct alx_error *err)
 {
-    const uint8_t *at = data;
-
     if (file->file != NULL) {
         return alx_file_write(file->file, data, bytes, err);
     }
-    while (bytes > 0) {
-        ssize_t written = write(file->fd, at, bytes);
-
-        if (written < 0 && errno != EINTR) {
-            return alx_from_errno(err, errno, "writing");
-        }
-        at += written > 0 ? written : 0;
-        bytes -= written > 0 ? (size_t)written : 0;
-    }
-    return ALX_OK;
+    return io_write(file->fd, data, bytes, IO_NEXT) ? ALX_OK
+                                                    : alx_from_errno(err, errno, "writing");
 }
 
 enum alx_code target_read(struct target_file *file, void *data, size_t bytes, uint64_t offset,
                           size_t *out_bytes, struct alx_error *err)
 {
-    size_t done = 0;
-    ssize_t got = 1;
+    ssize_t got;
 
     if (file->file != NULL) {
         return alx_file_pread(file->file, data, bytes, offset, out_bytes, err);
     }
-    while (done < bytes && got != 0) {
-        got = pread(file->fd, (uint8_t *)data + done, bytes - done, (off_t)(offset + done));
-        if (got < 0 && errno != EINTR) {
-            return alx_from_errno(err, errno, "reading");
-        }
-        done += got > 0 ? (size_t)got : 0;
+    got = io_read(file->fd, data, bytes, offset);
+    if (got < 0) {
+        return alx_from_errno(err, errno, "reading");
     }
-    *out_bytes = done;
+    *out_bytes = (size_t)got;
     return ALX_OK;
 }
 
@@ -495,12 +482,6 @@ enum alx_code target_content_init(struct target_content *content, uint64_t bytes
     }
     memset(content->data, 'A', content->buffer_bytes);
     return ALX_OK;
-}
-
-void target_content_deinit(struct target_content *content)
-{
-    free(content->data);
-    content->data = NULL;
 }
 
 /* --- Multiple clients --- */

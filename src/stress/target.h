@@ -66,10 +66,9 @@ struct target_content {
     size_t buffer_bytes;
     uint64_t bytes, block_bytes;
 };
-/* Allocate a buffer of at most @buffer_bytes. Release it with target_content_deinit(). */
+/* Allocate a buffer of at most @buffer_bytes. The caller frees content->data. */
 ALX_MUST_USE enum alx_code target_content_init(struct target_content *content, uint64_t bytes,
                                                uint64_t buffer_bytes, struct alx_error *err);
-void target_content_deinit(struct target_content *content);
 ALX_MUST_USE enum alx_code target_write_file(struct target *target, const char *path,
                                              const struct target_content *content,
                                              struct alx_error *err);
