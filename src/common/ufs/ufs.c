@@ -257,21 +257,24 @@ static enum alx_code check_path(const char *path, struct alx_error *err)
     }
 }
 
-static enum alx_code check_not_root(const char *path, const char *verb, struct alx_error *err)
-{
-    if (strcmp(path, "/") == 0) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "cannot %s the root of a mount: unmount it",
-                        verb);
-    }
-    return ALX_OK;
-}
-
 /* Validate @path for an operation that modifies the UFS. */
 static enum alx_code check_change(const struct ufs *ufs, const char *path, struct alx_error *err)
 {
     return ufs->driver->can.changes ? check_path(path, err)
                                     : alx_fail_posix(err, ALX_FAILED_PRECONDITION, EROFS,
                                                      "%.200s can only be read", ufs->uri);
+}
+
+/* The same for an operation that the root does not allow. @verb names it in the error. */
+static enum alx_code check_entry(const struct ufs *ufs, const char *path, const char *verb,
+                                 struct alx_error *err)
+{
+    enum alx_code code = check_change(ufs, path, err);
+
+    return code == ALX_OK && strcmp(path, "/") == 0
+               ? alx_fail(err, ALX_INVALID_ARGUMENT, "cannot %s the root of a mount: unmount it",
+                          verb)
+               : code;
 }
 
 /* Copy to @out those @attributes (may be NULL) that the UFS can store. */
@@ -614,26 +617,34 @@ void ufs_reader_close(struct ufs_reader *reader)
     }
 }
 
-enum alx_code ufs_create(struct ufs *ufs, const char *path, const struct ufs_attributes *attributes,
-                         struct ufs_writer **out_writer, struct alx_error *err)
+/* Create the file @path or, if @upload, the upload that becomes it. */
+static enum alx_code create(struct ufs *ufs, const char *path, bool upload,
+                            const struct ufs_attributes *attributes, struct ufs_writer **out_writer,
+                            struct alx_error *err)
 {
     struct ufs_attributes kept;
-    enum alx_code code = check_change(ufs, path, err);
+    enum alx_code code = check_entry(ufs, path, "create a file as", err);
 
-    if (code == ALX_OK) {
-        code = check_not_root(path, "create a file as", err);
-    }
     if (code == ALX_OK) {
         code = filter_attributes(ufs, attributes, &kept, err);
     }
     if (code == ALX_OK) {
-        code = CALL_DRIVER(ufs, WRITE, ufs->driver->create(ufs, path, &kept, out_writer, err), err);
+        code = CALL_DRIVER(ufs, WRITE,
+                           upload ? ufs->driver->create_hidden(ufs, path, &kept, out_writer, err)
+                                  : ufs->driver->create(ufs, path, &kept, out_writer, err),
+                           err);
     }
     if (code == ALX_OK) {
         (*out_writer)->driver = ufs->driver;
         (*out_writer)->meter = &ufs->meter;
     }
     return code;
+}
+
+enum alx_code ufs_create(struct ufs *ufs, const char *path, const struct ufs_attributes *attributes,
+                         struct ufs_writer **out_writer, struct alx_error *err)
+{
+    return create(ufs, path, false, attributes, out_writer, err);
 }
 
 enum alx_code ufs_write(struct ufs_writer *writer, const void *data, size_t length_bytes,
@@ -686,28 +697,8 @@ enum alx_code ufs_create_hidden(struct ufs *ufs, const struct ufs_hidden *file,
                                 const struct ufs_attributes *attributes,
                                 struct ufs_writer **out_writer, struct alx_error *err)
 {
-    struct ufs_attributes kept;
-    enum alx_code code;
-
-    if (!uses_uploads(ufs)) {
-        return ufs_create(ufs, file->hidden, attributes, out_writer, err);
-    }
-    code = check_change(ufs, file->path, err);
-    if (code == ALX_OK) {
-        code = check_not_root(file->path, "create a file as", err);
-    }
-    if (code == ALX_OK) {
-        code = filter_attributes(ufs, attributes, &kept, err);
-    }
-    if (code == ALX_OK) {
-        code = CALL_DRIVER(
-            ufs, WRITE, ufs->driver->create_hidden(ufs, file->path, &kept, out_writer, err), err);
-    }
-    if (code == ALX_OK) {
-        (*out_writer)->driver = ufs->driver;
-        (*out_writer)->meter = &ufs->meter;
-    }
-    return code;
+    return create(ufs, uses_uploads(ufs) ? file->path : file->hidden, uses_uploads(ufs), attributes,
+                  out_writer, err);
 }
 
 enum alx_code ufs_commit_hidden(struct ufs_writer *writer, struct ufs_status *out,
@@ -737,10 +728,7 @@ enum alx_code ufs_publish(struct ufs *ufs, const struct ufs_hidden *file, struct
     if (code != ALX_OK || !uses_uploads(ufs)) {
         return code != ALX_OK ? code : ufs_rename(ufs, file->hidden, file->path, err);
     }
-    code = check_change(ufs, file->path, err);
-    if (code == ALX_OK) {
-        code = check_not_root(file->path, "replace", err);
-    }
+    code = check_entry(ufs, file->path, "replace", err);
     return code != ALX_OK
                ? code
                : CALL_DRIVER(ufs, WRITE, ufs->driver->publish(ufs, file->ticket, file->path, err),
@@ -778,11 +766,8 @@ enum alx_code ufs_symlink(struct ufs *ufs, const char *target, const char *path,
                           const struct ufs_attributes *attributes, struct alx_error *err)
 {
     struct ufs_attributes kept;
-    enum alx_code code = check_change(ufs, path, err);
+    enum alx_code code = check_entry(ufs, path, "create a link as", err);
 
-    if (code == ALX_OK) {
-        code = check_not_root(path, "create a link as", err);
-    }
     if (code == ALX_OK) {
         code = filter_attributes(ufs, attributes, &kept, err);
     }
@@ -797,11 +782,8 @@ enum alx_code ufs_symlink(struct ufs *ufs, const char *target, const char *path,
 static enum alx_code remove_checked(struct ufs *ufs, const char *path, enum ufs_type type,
                                     bool durable, struct alx_error *err)
 {
-    enum alx_code code = check_change(ufs, path, err);
+    enum alx_code code = check_entry(ufs, path, "delete", err);
 
-    if (code == ALX_OK) {
-        code = check_not_root(path, "delete", err);
-    }
     return code != ALX_OK
                ? code
                : CALL_DRIVER(ufs, CHANGE, ufs->driver->remove(ufs, path, type, durable, err), err);
@@ -868,18 +850,9 @@ enum alx_code ufs_delete_files(struct ufs *ufs, const char *directory, const cha
 static enum alx_code check_rename(struct ufs *ufs, const char *from, const char *to,
                                   struct alx_error *err)
 {
-    enum alx_code code = check_change(ufs, from, err);
+    enum alx_code code = check_entry(ufs, from, "rename", err);
 
-    if (code == ALX_OK) {
-        code = check_path(to, err);
-    }
-    if (code == ALX_OK) {
-        code = check_not_root(from, "rename", err);
-    }
-    if (code == ALX_OK) {
-        code = check_not_root(to, "replace", err);
-    }
-    return code;
+    return code != ALX_OK ? code : check_entry(ufs, to, "replace", err);
 }
 
 enum alx_code ufs_rename(struct ufs *ufs, const char *from, const char *to, struct alx_error *err)
