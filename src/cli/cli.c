@@ -318,6 +318,52 @@ int cli_for_paths(struct cli *cli, const char *pattern, cli_path_fn each, void *
     return result;
 }
 
+int cli_for_arguments(struct cli *cli, int argc, char **argv, int max, cli_path_fn each,
+                      void *context)
+{
+    int result = 0;
+
+    if (!cli_check_arguments(cli, argc - optind, 1, max)) {
+        return CLI_FAILED;
+    }
+    for (int i = optind; i < argc; i++) {
+        int one = cli_for_paths(cli, argv[i], each, context);
+
+        result = one != 0 ? one : result;
+    }
+    return result;
+}
+
+int cli_run_on_paths(struct cli *cli, int argc, char **argv)
+{
+    return cli_option(argc, argv, "", NULL) != -1
+               ? CLI_FAILED
+               : cli_for_arguments(cli, argc, argv, 1, cli->command->each, NULL);
+}
+
+struct alx_status *cli_get_status(struct cli *cli, const char *path)
+{
+    struct alx_status *status;
+    struct alx_error err;
+
+    if (alx_fs_get_status(cli->fs, path, ALX_SYNC_DEFAULT, &status, &err) != ALX_OK) {
+        (void)cli_fail(&err);
+        return NULL;
+    }
+    return status;
+}
+
+enum alx_code cli_is_folder(struct cli *cli, const char *path, bool *out_folder,
+                            struct alx_error *err)
+{
+    struct alx_status *status = NULL;
+    enum alx_code code = alx_fs_get_status(cli->fs, path, ALX_SYNC_DEFAULT, &status, err);
+
+    *out_folder = code == ALX_OK && status->folder;
+    alx_status_free(status);
+    return code;
+}
+
 /* --- Reading files --- */
 
 enum alx_code cli_read(struct alx_fs *fs, const struct alx_status *status, uint64_t offset,
@@ -366,11 +412,6 @@ const char *cli_size(int64_t bytes, char out[32])
 const char *cli_date(const struct cli *cli, int64_t wall_ms, char out[64])
 {
     return format_date(conf_string(cli->conf, CONF_ALLUXIO_USER_DATE_FORMAT_PATTERN), wall_ms, out);
-}
-
-const char *cli_mode(uint32_t mode, bool folder, char out[12])
-{
-    return format_mode(mode, folder, out);
 }
 
 static bool progress_shown;

@@ -26,6 +26,8 @@ struct cli {
 
 /* Run one command and return its exit code. @argv[0] is the command's name. */
 typedef int (*cli_run_fn)(struct cli *cli, int argc, char **argv);
+/* Process one path and return an exit code. */
+typedef int (*cli_path_fn)(struct cli *cli, const char *path, void *context);
 
 /* A command or a family of commands. Help, completion and the man page are generated from these. */
 struct cli_command {
@@ -37,6 +39,7 @@ struct cli_command {
      * includes that table in place. */
     const struct cli_command *commands;
     const void *own;   /* private data for @run or the family's @run */
+    cli_path_fn each;  /* for the @run cli_run_on_paths() */
     bool without_conf; /* load no configuration: only @args and @program_dir are set */
 };
 
@@ -141,8 +144,18 @@ bool cli_parse_bandwidth(const char *text, uint64_t *out_bytes);
 
 /* Call @each for the path, or for every path that matches a pattern with '*', sorted by name.
  * Continue after failures and return the last failure's code. */
-typedef int (*cli_path_fn)(struct cli *cli, const char *path, void *context);
 int cli_for_paths(struct cli *cli, const char *pattern, cli_path_fn each, void *context);
+/* The same for the arguments from optind on, of which there must be one to @max (-1: any number). */
+int cli_for_arguments(struct cli *cli, int argc, char **argv, int max, cli_path_fn each,
+                      void *context);
+/* Run a command that has one pattern and no options: call its @each with a NULL context. */
+int cli_run_on_paths(struct cli *cli, int argc, char **argv);
+
+/* Return the status of @path, which the caller frees, or NULL after printing the error. */
+struct alx_status *cli_get_status(struct cli *cli, const char *path);
+/* Find out whether @path is a directory. *out_folder is false on an error, such as NOT_FOUND. */
+ALX_MUST_USE enum alx_code cli_is_folder(struct cli *cli, const char *path, bool *out_folder,
+                                         struct alx_error *err);
 
 /* A sink receives file data, at most CLI_READ_BYTES at a time. It sets err and returns false to
  * stop. */
@@ -157,8 +170,6 @@ ALX_MUST_USE enum alx_code cli_read(struct alx_fs *fs, const struct alx_status *
 const char *cli_size(int64_t bytes, char out[32]);
 /* Format a time by alluxio.user.date.format.pattern (default "MM-dd-yyyy HH:mm:ss:SSS"). */
 const char *cli_date(const struct cli *cli, int64_t wall_ms, char out[64]);
-/* Format a mode as "drwxr-xr-x". */
-const char *cli_mode(uint32_t mode, bool folder, char out[12]);
 
 /* --- --json ---
  *

@@ -102,27 +102,18 @@ static enum alx_code walk_local(struct alx_fs *fs, struct copy *copy, const char
 static enum alx_code target_inside(struct cli *cli, const char *name, const char *to, char *out,
                                    struct alx_error *err)
 {
-    struct alx_status *status;
     enum alx_code code = uri_path(cli->conf, to, out, err);
     bool folder;
 
     if (code != ALX_OK) {
         return code;
     }
-    code = alx_fs_get_status(cli->fs, out, ALX_SYNC_DEFAULT, &status, err);
-    if (code == ALX_NOT_FOUND) {
-        return ALX_OK;
-    }
-    if (code != ALX_OK) {
-        return code;
-    }
-    folder = status->folder;
-    alx_status_free(status);
+    code = cli_is_folder(cli, out, &folder, err);
     if (folder && !path_join(out, name, out)) {
         return alx_fail_posix(err, ALX_INVALID_ARGUMENT, ENAMETOOLONG, "%s/%s is too long", to,
                               name);
     }
-    return ALX_OK;
+    return code == ALX_NOT_FOUND ? ALX_OK : code;
 }
 
 /* Make a local source path absolute without resolving a final symlink. Set errno and return false
@@ -332,12 +323,11 @@ static int copy_status(struct cli *cli, const struct copy_request *request,
 static int copy_path(struct cli *cli, const char *path, void *context)
 {
     const struct copy_request *request = context;
-    struct alx_status *status;
-    struct alx_error err;
+    struct alx_status *status = cli_get_status(cli, path);
     int result;
 
-    if (alx_fs_get_status(cli->fs, path, ALX_SYNC_DEFAULT, &status, &err) != ALX_OK) {
-        return cli_fail(&err);
+    if (status == NULL) {
+        return CLI_FAILED;
     }
     if (status->folder && !request->recursive) {
         printf("%s is a directory, to copy it please use \"cp -R/-r/--recursive <src> <dst>\"\n",
@@ -356,7 +346,6 @@ static enum alx_code open_directory(struct cli *cli, const struct copy_request *
 {
     struct walk walk = {.fs = cli->fs, .to_local = request->options.kind == COPY_TO_LOCAL};
     char to[PATH_BUFFER_BYTES];
-    struct alx_status *status;
     enum alx_code code;
     bool folder;
 
@@ -367,12 +356,10 @@ static enum alx_code open_directory(struct cli *cli, const struct copy_request *
     if (code != ALX_OK) {
         return code;
     }
-    code = alx_fs_get_status(cli->fs, to, ALX_SYNC_DEFAULT, &status, err);
+    code = cli_is_folder(cli, to, &folder, err);
     if (code != ALX_OK) {
         return code == ALX_NOT_FOUND ? make_target(&walk, to, err) : code;
     }
-    folder = status->folder;
-    alx_status_free(status);
     return folder ? ALX_OK : alx_fail(err, ALX_INVALID_ARGUMENT, "%s", MUST_BE_DIRECTORY);
 }
 

@@ -25,14 +25,9 @@ static bool write_out(void *context, const void *data, size_t bytes, struct alx_
 /* Return the status of the file at @path. Print an error and return NULL if it is not a file. */
 static struct alx_status *file_status(struct cli *cli, const char *path)
 {
-    struct alx_status *status;
-    struct alx_error err;
+    struct alx_status *status = cli_get_status(cli, path);
 
-    if (alx_fs_get_status(cli->fs, path, ALX_SYNC_DEFAULT, &status, &err) != ALX_OK) {
-        (void)cli_fail(&err);
-        return NULL;
-    }
-    if (status->folder) {
+    if (status != NULL && status->folder) {
         printf("Path \"%s\" must be a file.\n", path);
         alx_status_free(status);
         return NULL;
@@ -89,10 +84,7 @@ static int run_range(struct cli *cli, int argc, char **argv)
         }
         range.bytes = (uint64_t)bytes;
     }
-    if (!cli_check_arguments(cli, argc - optind, 1, 1)) {
-        return CLI_FAILED;
-    }
-    return cli_for_paths(cli, argv[optind], print_range, &range);
+    return cli_for_arguments(cli, argc, argv, 1, print_range, &range);
 }
 
 static bool digest_update(void *context, const void *data, size_t bytes, struct alx_error *err)
@@ -139,14 +131,6 @@ static int checksum_path(struct cli *cli, const char *path, void *context)
     return 0;
 }
 
-static int run_checksum(struct cli *cli, int argc, char **argv)
-{
-    if (cli_option(argc, argv, "", NULL) != -1 || !cli_check_arguments(cli, argc - optind, 1, 1)) {
-        return CLI_FAILED;
-    }
-    return cli_for_paths(cli, argv[optind], checksum_path, NULL);
-}
-
 /* --- touch --- */
 
 static int run_touch(struct cli *cli, int argc, char **argv)
@@ -171,7 +155,8 @@ static int run_touch(struct cli *cli, int argc, char **argv)
 
 const struct cli_command fs_data_commands[] = {
     {"cat", "cat <path>", "Prints a file.", run_range},
-    {"checksum", "checksum <path>", "Prints the MD5 checksum of a file.", run_checksum},
+    {"checksum", "checksum <path>", "Prints the MD5 checksum of a file.", cli_run_on_paths,
+     .each = checksum_path},
     {"head", "head [-c <bytes>] <path>", "Prints the first bytes of a file (default 1KB).",
      run_range},
     {"tail", "tail [-c <bytes>] <path>", "Prints the last bytes of a file (default 1KB).",

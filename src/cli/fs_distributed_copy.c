@@ -202,15 +202,14 @@ static int run_copy(struct cli *cli, int argc, char **argv)
 static enum alx_code mount_of(struct alx_fs *fs, const char *path, int64_t *out_id,
                               struct alx_error *err)
 {
-    char at[PATH_BUFFER_BYTES], parent[PATH_BUFFER_BYTES];
+    char at[PATH_BUFFER_BYTES];
     struct alx_status *status;
     enum alx_code code;
 
     (void)snprintf(at, sizeof(at), "%s", path);
     while ((code = alx_fs_get_status(fs, at, ALX_SYNC_DEFAULT, &status, err)) == ALX_NOT_FOUND &&
            strcmp(at, "/") != 0) {
-        path_parent(at, parent);
-        memcpy(at, parent, sizeof(at));
+        path_parent(at, at);
     }
     if (code == ALX_OK) {
         *out_id = status->mount_id;

@@ -7,7 +7,14 @@
 
 #include "cli/cli.h"
 #include "common/base/array.h"
+#include "common/base/format.h"
 #include "common/base/times.h"
+
+static const char *size_text(uint64_t bytes, bool human, char out[32])
+{
+    (void)snprintf(out, 32, "%llu", (unsigned long long)bytes);
+    return human ? cli_size((int64_t)bytes, out) : out;
+}
 
 /* --- ls --- */
 
@@ -48,17 +55,13 @@ static void ls_format(const struct ls *ls, const struct alx_status *status, FILE
         cli_write_json(out, cli_status_json(status));
         return;
     }
-    if (ls->human && !status->folder) {
-        (void)cli_size((int64_t)status->length_bytes, size);
-    } else {
-        (void)snprintf(size, sizeof(size), "%llu", (unsigned long long)status->length_bytes);
-    }
+    (void)size_text(status->length_bytes, ls->human && !status->folder, size);
     if (status->folder) {
         (void)strcpy(state, "DIR");
     } else {
         (void)snprintf(state, sizeof(state), "%d%%", status->in_alluxio_percentage);
     }
-    (void)cli_mode(status->mode, status->folder, mode);
+    (void)format_mode(status->mode, status->folder, mode);
     mode[0] = status->link != NULL ? 'l' : mode[0];
     if (status->acl_count > 3) {
         mode[10] = '+';
@@ -193,38 +196,28 @@ static int ls_path(struct cli *cli, const char *path, void *context)
     return code == ALX_OK ? 0 : cli_fail(&err);
 }
 
-static bool ls_parse_sort(const char *text, enum ls_sort *out)
-{
-    static const char *const names[] = {"path",
-                                        "name",
-                                        "size",
-                                        "creationTime",
-                                        "lastModificationTime",
-                                        "lastAccessTime",
-                                        "inMemoryPercentage"};
+/* In the order of their enums. */
+static const char *const ls_sorts[] = {"path",
+                                       "name",
+                                       "size",
+                                       "creationTime",
+                                       "lastModificationTime",
+                                       "lastAccessTime",
+                                       "inMemoryPercentage",
+                                       NULL};
+static const char *const ls_times[] = {"lastModificationTime", "creationTime", "lastAccessTime",
+                                       NULL};
 
-    for (unsigned i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+/* Return the index of @text in @names, or -1 after printing an error. */
+static int ls_choose(const char *option, const char *const *names, const char *text)
+{
+    for (int i = 0; names[i] != NULL; i++) {
         if (strcmp(text, names[i]) == 0) {
-            *out = (enum ls_sort)i;
-            return true;
+            return i;
         }
     }
-    printf("Unrecognized sort option %s\n", text);
-    return false;
-}
-
-static bool ls_parse_time(const char *text, enum ls_time *out)
-{
-    static const char *const names[] = {"lastModificationTime", "creationTime", "lastAccessTime"};
-
-    for (unsigned i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        if (strcmp(text, names[i]) == 0) {
-            *out = (enum ls_time)i;
-            return true;
-        }
-    }
-    printf("Unrecognized timestamp option %s\n", text);
-    return false;
+    printf("Unrecognized %s option %s\n", option, text);
+    return -1;
 }
 
 static int run_ls(struct cli *cli, int argc, char **argv)
@@ -235,7 +228,7 @@ static int run_ls(struct cli *cli, int argc, char **argv)
                                             {"recursive", no_argument, NULL, 'R'},
                                             {NULL, 0, NULL, 0}};
     struct ls ls = {.cli = cli};
-    int option, result = 0;
+    int option, choice;
 
     ls.permissions = conf_bool(cli->conf, CONF_ALLUXIO_SECURITY_AUTHORIZATION_PERMISSION_ENABLED);
     while ((option = cli_option(argc, argv, "dfpRhrm", options)) != -1) {
@@ -261,29 +254,23 @@ static int run_ls(struct cli *cli, int argc, char **argv)
         case 'm':
             break; /* mount info is not printed anyway */
         case 's':
-            if (!ls_parse_sort(optarg, &ls.sort)) {
+            if ((choice = ls_choose("sort", ls_sorts, optarg)) < 0) {
                 return CLI_FAILED;
             }
+            ls.sort = (enum ls_sort)choice;
             ls.sorted = true;
             break;
         case 't':
-            if (!ls_parse_time(optarg, &ls.time)) {
+            if ((choice = ls_choose("timestamp", ls_times, optarg)) < 0) {
                 return CLI_FAILED;
             }
+            ls.time = (enum ls_time)choice;
             break;
         default:
             return CLI_FAILED;
         }
     }
-    if (!cli_check_arguments(cli, argc - optind, 1, -1)) {
-        return CLI_FAILED;
-    }
-    for (int i = optind; i < argc; i++) {
-        int one = cli_for_paths(cli, argv[i], ls_path, &ls);
-
-        result = one != 0 ? one : result;
-    }
-    return result;
+    return cli_for_arguments(cli, argc, argv, -1, ls_path, &ls);
 }
 
 /* --- du, count --- */
@@ -303,11 +290,7 @@ static const char *du_cell(const struct du *du, uint64_t part, uint64_t whole, b
 {
     char size[32];
 
-    if (du->human) {
-        (void)cli_size((int64_t)part, size);
-    } else {
-        (void)snprintf(size, sizeof(size), "%llu", (unsigned long long)part);
-    }
+    (void)size_text(part, du->human, size);
     if (share) {
         (void)snprintf(out, 64, "%s (%d%%)", size,
                        whole == 0 ? 0 : (int)((double)part * 100 / (double)whole));
@@ -443,10 +426,7 @@ static int run_du(struct cli *cli, int argc, char **argv)
             return CLI_FAILED;
         }
     }
-    if (!cli_check_arguments(cli, argc - optind, 1, 1)) {
-        return CLI_FAILED;
-    }
-    return cli_for_paths(cli, argv[optind], du_path, &du);
+    return cli_for_arguments(cli, argc, argv, 1, du_path, &du);
 }
 
 struct count {
@@ -485,11 +465,7 @@ static int count_path(struct cli *cli, const char *path, void *context)
                                  (json_int_t)count->folders, "length", (json_int_t)count->bytes));
         return 0;
     }
-    if (count->human) {
-        (void)cli_size((int64_t)count->bytes, size);
-    } else {
-        (void)snprintf(size, sizeof(size), "%llu", (unsigned long long)count->bytes);
-    }
+    (void)size_text(count->bytes, count->human, size);
     printf("%-25s%-25s%-15s\n", "File Count", "Folder Count", "Folder Size");
     printf("%-25llu%-25llu%-15s\n", (unsigned long long)count->files,
            (unsigned long long)count->folders, size);
@@ -507,26 +483,23 @@ static int run_count(struct cli *cli, int argc, char **argv)
         }
         count.human = true;
     }
-    if (!cli_check_arguments(cli, argc - optind, 1, 1)) {
-        return CLI_FAILED;
-    }
-    return cli_for_paths(cli, argv[optind], count_path, &count);
+    return cli_for_arguments(cli, argc, argv, 1, count_path, &count);
 }
 
 /* --- location, test, getfacl --- */
 
 static int location_path(struct cli *cli, const char *path, void *context)
 {
-    struct alx_status *status;
-    json_t *hosts = json_array();
+    struct alx_status *status = cli_get_status(cli, path);
+    json_t *hosts;
     struct alx_error err;
     int result = 0;
 
     (void)context;
-    if (alx_fs_get_status(cli->fs, path, ALX_SYNC_DEFAULT, &status, &err) != ALX_OK) {
-        json_decref(hosts);
-        return cli_fail(&err);
+    if (status == NULL) {
+        return CLI_FAILED;
     }
+    hosts = json_array();
     for (size_t b = 0; b < status->block_count; b++) {
         for (size_t l = 0; l < status->blocks[b].location_count; l++) {
             json_array_append_new(hosts, cli_text_json(status->blocks[b].locations[l].host));
@@ -551,14 +524,6 @@ static int location_path(struct cli *cli, const char *path, void *context)
     json_decref(hosts);
     alx_status_free(status);
     return result;
-}
-
-static int run_location(struct cli *cli, int argc, char **argv)
-{
-    if (cli_option(argc, argv, "", NULL) != -1 || !cli_check_arguments(cli, argc - optind, 1, 1)) {
-        return CLI_FAILED;
-    }
-    return cli_for_paths(cli, argv[optind], location_path, NULL);
 }
 
 static int test_path(struct cli *cli, const char *path, void *context)
@@ -614,12 +579,11 @@ static int run_test(struct cli *cli, int argc, char **argv)
 
 static int getfacl_path(struct cli *cli, const char *path, void *context)
 {
-    struct alx_status *status;
-    struct alx_error err;
+    struct alx_status *status = cli_get_status(cli, path);
 
     (void)context;
-    if (alx_fs_get_status(cli->fs, path, ALX_SYNC_DEFAULT, &status, &err) != ALX_OK) {
-        return cli_fail(&err);
+    if (status == NULL) {
+        return CLI_FAILED;
     }
     if (cli_json()) {
         cli_write_json(
@@ -641,22 +605,15 @@ static int getfacl_path(struct cli *cli, const char *path, void *context)
     return 0;
 }
 
-static int run_getfacl(struct cli *cli, int argc, char **argv)
-{
-    if (cli_option(argc, argv, "", NULL) != -1 || !cli_check_arguments(cli, argc - optind, 1, 1)) {
-        return CLI_FAILED;
-    }
-    return cli_for_paths(cli, argv[optind], getfacl_path, NULL);
-}
-
 const struct cli_command fs_list_commands[] = {
     {"count", "count [-h] [--json] <path>", "Counts the files and directories under a path.",
      run_count},
     {"du", "du [-s] [-h] [-m|--memory] [-g] [--json] <path>",
      "Shows the size of files and how much of them is cached.", run_du},
-    {"getfacl", "getfacl [--json] <path>", "Shows the access control list of a path.", run_getfacl},
+    {"getfacl", "getfacl [--json] <path>", "Shows the access control list of a path.",
+     cli_run_on_paths, .each = getfacl_path},
     {"location", "location [--json] <path>", "Shows the workers that hold a file's blocks.",
-     run_location},
+     cli_run_on_paths, .each = location_path},
     {"ls",
      "ls [-d|-f|-p|-R|-h|-r|-m] [--json] "
      "[--sort=size|creationTime|inMemoryPercentage|lastModificationTime|"

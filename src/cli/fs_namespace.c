@@ -41,19 +41,16 @@ static int run_mkdir(struct cli *cli, int argc, char **argv)
 static int rm_path(struct cli *cli, const char *path, void *context)
 {
     const struct alx_delete_options *options = context;
-    struct alx_status *status;
     struct alx_error err;
     enum alx_code code;
     bool folder;
 
     alx_fs_set_links(cli->fs, ALX_LINKS_NOFOLLOW);
-    code = alx_fs_get_status(cli->fs, path, ALX_SYNC_DEFAULT, &status, &err);
+    code = cli_is_folder(cli, path, &folder, &err);
     alx_fs_set_links(cli->fs, ALX_LINKS_SHOWN);
     if (code != ALX_OK) {
         return cli_fail(&err);
     }
-    folder = status->folder;
-    alx_status_free(status);
     if (folder && !options->recursive) {
         printf("%s is a directory, to remove it please use \"rm -R/-r/--recursive <path>\"\n",
                path);
@@ -76,7 +73,7 @@ static int run_rm(struct cli *cli, int argc, char **argv)
         {"syncParentNextTime", required_argument, NULL, 's'},
         {NULL, 0, NULL, 0}};
     struct alx_delete_options options = {0};
-    int option, result = 0;
+    int option;
 
     options.unchecked = conf_bool(cli->conf, CONF_ALLUXIO_USER_FILE_DELETE_UNCHECKED);
     while ((option = cli_option(argc, argv, "RrUms:", long_options)) != -1) {
@@ -103,23 +100,15 @@ static int run_rm(struct cli *cli, int argc, char **argv)
             return CLI_FAILED;
         }
     }
-    if (!cli_check_arguments(cli, argc - optind, 1, -1)) {
-        return CLI_FAILED;
-    }
-    for (int i = optind; i < argc; i++) {
-        int one = cli_for_paths(cli, argv[i], rm_path, &options);
-
-        result = one != 0 ? one : result;
-    }
-    return result;
+    return cli_for_arguments(cli, argc, argv, -1, rm_path, &options);
 }
 
 static int run_mv(struct cli *cli, int argc, char **argv)
 {
     char from[PATH_BUFFER_BYTES], to[PATH_BUFFER_BYTES];
-    struct alx_status *status;
     struct alx_error err;
     enum alx_code code;
+    bool folder;
 
     if (cli_option(argc, argv, "", NULL) != -1 || !cli_check_arguments(cli, argc - optind, 2, 2) ||
         cli_fs(cli) == NULL) {
@@ -129,16 +118,12 @@ static int run_mv(struct cli *cli, int argc, char **argv)
         uri_path(cli->conf, argv[optind + 1], to, &err) != ALX_OK) {
         return cli_fail(&err);
     }
-    code = alx_fs_get_status(cli->fs, to, ALX_SYNC_DEFAULT, &status, &err);
-    if (code == ALX_OK) {
-        if (status->folder && !path_join(to, path_name(from), to)) {
-            code = alx_fail(&err, ALX_INVALID_ARGUMENT, "%s/%s is too long", to, path_name(from));
-        }
-        alx_status_free(status);
-    } else if (code == ALX_NOT_FOUND) {
-        code = ALX_OK;
+    code = cli_is_folder(cli, to, &folder, &err);
+    if (folder && !path_join(to, path_name(from), to)) {
+        code = alx_fail(&err, ALX_INVALID_ARGUMENT, "%s/%s is too long", to, path_name(from));
     }
-    if (code != ALX_OK || alx_fs_rename(cli->fs, from, to, ALX_RENAME_NEW, &err) != ALX_OK) {
+    if ((code != ALX_OK && code != ALX_NOT_FOUND) ||
+        alx_fs_rename(cli->fs, from, to, ALX_RENAME_NEW, &err) != ALX_OK) {
         return cli_fail(&err);
     }
     printf("Renamed %s to %s\n", from, to);
@@ -490,10 +475,7 @@ static int run_free(struct cli *cli, int argc, char **argv)
         }
         forced = true;
     }
-    if (!cli_check_arguments(cli, argc - optind, 1, 1)) {
-        return CLI_FAILED;
-    }
-    return cli_for_paths(cli, argv[optind], free_path, &forced);
+    return cli_for_arguments(cli, argc, argv, 1, free_path, &forced);
 }
 
 /* --- mount, unmount --- */
@@ -631,14 +613,6 @@ static int unmount_path(struct cli *cli, const char *path, void *context)
     return 0;
 }
 
-static int run_unmount(struct cli *cli, int argc, char **argv)
-{
-    if (cli_option(argc, argv, "", NULL) != -1 || !cli_check_arguments(cli, argc - optind, 1, 1)) {
-        return CLI_FAILED;
-    }
-    return cli_for_paths(cli, argv[optind], unmount_path, NULL);
-}
-
 /* --- leader, masterInfo, capacity --- */
 
 int cli_leader(struct cli *cli, int argc, char **argv)
@@ -770,7 +744,8 @@ const struct cli_command fs_namespace_commands[] = {
      "Sets the minimum and maximum number of cached replicas of a file.", run_set_replication},
     {"setTtl", "setTtl [--action delete|free] <path> <time>", "Sets the time to live of a path.",
      run_set_ttl},
-    {"unmount", "unmount <path>", "Unmounts an under file system.", run_unmount},
+    {"unmount", "unmount <path>", "Unmounts an under file system.", cli_run_on_paths,
+     .each = unmount_path},
     {"unpin", "unpin <path>", "Unpins a path so that it can be evicted.", run_pin},
     {"unsetTtl", "unsetTtl <path>", "Removes the time to live of a path.", run_unset_ttl},
     {"updateMount", "updateMount [--readonly] [--shared] [--option <key=value>] <path>",

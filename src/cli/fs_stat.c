@@ -232,11 +232,10 @@ static void print_as_wanted(const char *format, struct alx_status *status)
 
 static int stat_path(struct cli *cli, const char *path, void *context)
 {
-    struct alx_status *status;
-    struct alx_error err;
+    struct alx_status *status = cli_get_status(cli, path);
 
-    if (alx_fs_get_status(cli->fs, path, ALX_SYNC_DEFAULT, &status, &err) != ALX_OK) {
-        return cli_fail(&err);
+    if (status == NULL) {
+        return CLI_FAILED;
     }
     print_as_wanted(context, status);
     return 0;

@@ -46,10 +46,7 @@ static int run_load_metadata(struct cli *cli, int argc, char **argv)
             return CLI_FAILED;
         }
     }
-    if (!cli_check_arguments(cli, argc - optind, 1, 1)) {
-        return CLI_FAILED;
-    }
-    return cli_for_paths(cli, argv[optind], load_metadata_path, &options);
+    return cli_for_arguments(cli, argc, argv, 1, load_metadata_path, &options);
 }
 
 static int needs_sync_path(struct cli *cli, const char *path, void *context)
@@ -58,14 +55,6 @@ static int needs_sync_path(struct cli *cli, const char *path, void *context)
 
     (void)context;
     return alx_fs_needs_sync(cli->fs, path, &err) == ALX_OK ? 0 : cli_fail(&err);
-}
-
-static int run_needs_sync(struct cli *cli, int argc, char **argv)
-{
-    if (cli_option(argc, argv, "", NULL) != -1 || !cli_check_arguments(cli, argc - optind, 1, 1)) {
-        return CLI_FAILED;
-    }
-    return cli_for_paths(cli, argv[optind], needs_sync_path, NULL);
 }
 
 static int sync_next_path(struct cli *cli, const char *path, void *context)
@@ -237,10 +226,7 @@ static int run_check_consistency(struct cli *cli, int argc, char **argv)
             return CLI_FAILED;
         }
     }
-    if (!cli_check_arguments(cli, argc - optind, 1, 1)) {
-        return CLI_FAILED;
-    }
-    result = cli_for_paths(cli, argv[optind], check_path, &check);
+    result = cli_for_arguments(cli, argc, argv, 1, check_path, &check);
     free(check.found);
     return result;
 }
@@ -275,16 +261,6 @@ static int stop_path(struct cli *cli, const char *path, void *context)
     return 0;
 }
 
-static int run_start_or_stop(struct cli *cli, int argc, char **argv)
-{
-    bool start = strcmp(argv[0], "startSync") == 0;
-
-    if (cli_option(argc, argv, "", NULL) != -1 || !cli_check_arguments(cli, argc - optind, 1, 1)) {
-        return CLI_FAILED;
-    }
-    return cli_for_paths(cli, argv[optind], start ? start_path : stop_path, NULL);
-}
-
 static void print_point(void *context, const char *path, enum alx_sync_state state)
 {
     (void)context;
@@ -316,11 +292,14 @@ const struct cli_command fs_sync_commands[] = {
      "Loads metadata from the under file system; -F also syncs metadata that is already loaded.",
      run_load_metadata},
     {"needsSync", "needsSync <path>",
-     "Forces a metadata sync on the next access to a path or its descendants.", run_needs_sync},
+     "Forces a metadata sync on the next access to a path or its descendants.", cli_run_on_paths,
+     .each = needs_sync_path},
     {"startSync", "startSync <path>",
-     "Starts active sync of a directory with its under file system.", run_start_or_stop},
+     "Starts active sync of a directory with its under file system.", cli_run_on_paths,
+     .each = start_path},
     {"syncDirNextTime", "syncDirNextTime true|false <path>",
      "Sets whether the next access to a directory triggers a metadata sync.", run_sync_next},
-    {"stopSync", "stopSync <path>", "Stops active sync of a directory.", run_start_or_stop},
+    {"stopSync", "stopSync <path>", "Stops active sync of a directory.", cli_run_on_paths,
+     .each = stop_path},
     {NULL, NULL, NULL, NULL},
 };
