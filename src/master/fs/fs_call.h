@@ -64,7 +64,7 @@ struct fs_call {
     const uint8_t *directories; /* RequestExtension.directories; points into the request */
     size_t directory_count;
     const char *for_user;                  /* RequestExtension.user; NULL: no impersonation */
-    struct fs_route routes[FS_ROUTES_MAX]; /* fs_links.c */
+    struct fs_route routes[FS_ROUTES_MAX]; /* fs_lookup.c */
     unsigned route_count, links_followed;
     bool link_followed;      /* a link was followed: restart the handler */
     void *state;             /* private to the handler */
