@@ -1,8 +1,8 @@
-/* Each gauge is a row of gauges[]. read_gauge() runs when metrics are rendered. The order of enum
- * figure determines which component it reads. */
+/* Each gauge is a row of gauges[]. read_gauge() runs when metrics are rendered. */
 #include "master/upkeep/master_metrics.h"
 
 #include <stdatomic.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -15,194 +15,69 @@ static struct {
     _Atomic int64_t inodes, took_ms;
 } last_backups[] = {[MASTER_BACKUP_TAKEN] = {-1, -1}, [MASTER_BACKUP_RESTORED] = {-1, -1}};
 
-enum figure {
-    FIGURE_PATHS,
-    FIGURE_PINNED,
-    FIGURE_TO_BE_PERSISTED,
-    FIGURE_UNPERSISTED_SINCE,
-    FIGURE_LOST_FILES,
-    FIGURE_REPLICATION,
-    FIGURE_TTL,
-    FIGURE_INODE_HEAP,
-    FIGURE_BLOCKS,
-    FIGURE_REPLICAS,
-    FIGURE_TO_REMOVE,
-    FIGURE_BLOCK_HEAP,
-    FIGURE_CAPACITY,
-    FIGURE_USED,
-    FIGURE_FREE,
-    FIGURE_WORKERS,
-    FIGURE_LOST_WORKERS,
-    FIGURE_CHANGES,
-    FIGURE_APPLIED,
-    FIGURE_SINCE_CHECKPOINT,
-    FIGURE_CHECKPOINT_TIME,
-    FIGURE_CHECKPOINT_INDEX,
-    FIGURE_CHECKPOINT_WARN,
-    FIGURE_JOURNAL_FREE,
-    FIGURE_JOURNAL_FREE_PERCENT,
-    FIGURE_TERM,
-    FIGURE_LAG,
-    FIGURE_WAITING_CHANGES,
-    FIGURE_ROLE,
-    FIGURE_LEADER_INDEX,
-    FIGURE_ROOT_TOTAL,
-    FIGURE_ROOT_USED,
-    FIGURE_ROOT_FREE,
-    FIGURE_START,
-    FIGURE_BACKUP_INODES,
-    FIGURE_BACKUP_TIME,
-    FIGURE_RESTORE_INODES,
-    FIGURE_RESTORE_TIME,
-    FIGURES,
+static const struct master *registered;
+
+/* The values of all gauges. A read function fills in those of one component. */
+struct figures {
+    int64_t paths, pinned, to_be_persisted, lost_files, replication, ttl, inode_heap;
+    int64_t unpersisted_since, leader_index;
+    int64_t blocks, replicas, to_remove, block_heap, capacity, used, free, workers, lost_workers;
+    int64_t changes, applied, since_checkpoint, checkpoint_time, checkpoint_index, checkpoint_warn;
+    int64_t journal_free, journal_free_percent, term, lag, waiting_changes, role;
+    int64_t root_total, root_used, root_free, start;
+    int64_t backup_inodes, backup_time, restore_inodes, restore_time;
 };
 
-static struct gauge {
-    const char *name, *help;
-    const struct master *master;
-} gauges[FIGURES] = {
-    [FIGURE_PATHS] = {"Master.TotalPaths", "Files and directories"},
-    [FIGURE_PINNED] = {"Master.FilesPinned", "Pinned files"},
-    [FIGURE_TO_BE_PERSISTED] = {"Master.FilesToBePersisted", "Files waiting to be persisted"},
-    [FIGURE_UNPERSISTED_SINCE] =
-        {"Master.FilesToBePersistedSince",
-         "Last write time of the oldest file waiting to be persisted, ms since 1970; 0: none"},
-    [FIGURE_LOST_FILES] = {"Master.LostFileCount", "Files whose data was lost"},
-    [FIGURE_REPLICATION] = {"Master.ReplicationLimitedFiles", "Files with a replication bound"},
-    [FIGURE_TTL] = {"Master.TTLInodes", "Files and directories with a TTL"},
-    [FIGURE_INODE_HEAP] = {"Master.InodeHeapSize", "Bytes of memory for inodes"},
-    [FIGURE_BLOCKS] = {"Master.UniqueBlocks", "Blocks that some worker holds"},
-    [FIGURE_REPLICAS] = {"Master.BlockReplicaCount", "Copies of blocks on workers"},
-    [FIGURE_TO_REMOVE] = {"Master.ToRemoveBlockCount", "Blocks pending removal on workers"},
-    [FIGURE_BLOCK_HEAP] = {"Master.BlockHeapSize", "Bytes of memory for block locations"},
-    [FIGURE_CAPACITY] = {"Cluster.CapacityTotal", "Bytes of all live workers"},
-    [FIGURE_USED] = {"Cluster.CapacityUsed", "Used bytes of all live workers"},
-    [FIGURE_FREE] = {"Cluster.CapacityFree", "Free bytes of all live workers"},
-    [FIGURE_WORKERS] = {"Cluster.Workers", "Live workers"},
-    [FIGURE_LOST_WORKERS] = {"Cluster.LostWorkers", "Lost workers"},
-    [FIGURE_CHANGES] = {"Master.JournalSequenceNumber", "Changes applied since the start"},
-    [FIGURE_APPLIED] = {"Master.JournalLastAppliedCommitIndex", "Raft index applied last"},
-    [FIGURE_SINCE_CHECKPOINT] = {"Master.JournalEntriesSinceCheckPoint",
-                                 "Raft entries since the last checkpoint"},
-    [FIGURE_CHECKPOINT_TIME] = {"Master.JournalLastCheckPointTime",
-                                "When the last checkpoint was taken, ms since 1970"},
-    [FIGURE_CHECKPOINT_INDEX] = {"Master.EmbeddedJournalSnapshotLastIndex",
-                                 "Raft index of the last checkpoint, taken here or fetched"},
-    [FIGURE_CHECKPOINT_WARN] = {"Master.JournalCheckpointWarn",
-                                "1: a checkpoint is due, and the last one is older than "
-                                "alluxio.master.journal.checkpoint.warning.threshold.time"},
-    [FIGURE_JOURNAL_FREE] = {"Master.JournalFreeBytes", "Free bytes on the journal's disk"},
-    [FIGURE_JOURNAL_FREE_PERCENT] = {"Master.JournalFreePercent",
-                                     "Free space on the journal's disk, in percent"},
-    [FIGURE_TERM] = {"Master.JournalTerm", "Current Raft term"},
-    [FIGURE_LAG] =
-        {"Master.JournalLagEntries",
-         "Raft entries committed but not applied; on the leader, the largest lag of a standby"},
-    [FIGURE_WAITING_CHANGES] = {"Master.JournalWaitingChanges",
-                                "Namespace changes waiting for the journal"},
-    [FIGURE_ROLE] = {"Master.RoleId", "0 unavailable, 1 standby, 2 primary"},
-    [FIGURE_LEADER_INDEX] = {"Cluster.LeaderIndex",
-                             "Index of the leader among the configured masters"},
-    [FIGURE_ROOT_TOTAL] = {"Cluster.RootUfsCapacityTotal", "Bytes of the root UFS, -1 unknown"},
-    [FIGURE_ROOT_USED] = {"Cluster.RootUfsCapacityUsed", "Used bytes of the root UFS, -1 unknown"},
-    [FIGURE_ROOT_FREE] = {"Cluster.RootUfsCapacityFree", "Free bytes of the root UFS, -1 unknown"},
-    [FIGURE_START] = {"Master.StartTime", "When this master started, ms since 1970"},
-    [FIGURE_BACKUP_INODES] = {"Master.LastBackupEntriesCount",
-                              "Inodes in the last backup that this master took, -1 none"},
-    [FIGURE_BACKUP_TIME] = {"Master.LastBackupTimeMs",
-                            "Duration of the last backup in ms, -1 none"},
-    [FIGURE_RESTORE_INODES] = {"Master.LastBackupRestoreCount",
-                               "Inodes that this master restored from a backup, -1 none"},
-    [FIGURE_RESTORE_TIME] = {"Master.LastBackupRestoreTimeMs",
-                             "Duration of the last restore in ms, -1 none"},
-};
-
-/* Return the time of the oldest file waiting to be persisted. IDs ascend and each version has a new
+/* Read the time of the oldest file waiting to be persisted. IDs ascend and each version has a new
  * one, so the first is the oldest. A file copied with its times (cp -p) may have an mtime before
  * its creation. */
-static int64_t read_unpersisted_since(struct namespace *ns)
+static void read_oldest(const struct master *master, struct figures *out)
 {
     struct inode_view inode;
-    int64_t modification_ms;
     uint64_t id;
 
-    if (namespace_set_ids(ns, NAMESPACE_TO_BE_PERSISTED, 0, &id, 1) != 1 ||
-        !namespace_get(ns, id, &inode)) {
-        return 0;
+    namespace_rdlock(master->ns);
+    if (namespace_set_ids(master->ns, NAMESPACE_TO_BE_PERSISTED, 0, &id, 1) == 1 &&
+        namespace_get(master->ns, id, &inode)) {
+        int64_t modification_ms = inode.modification_ns / 1000000;
+
+        out->unpersisted_since =
+            modification_ms > inode.creation_ms ? modification_ms : inode.creation_ms;
     }
-    modification_ms = inode.modification_ns / 1000000;
-    return modification_ms > inode.creation_ms ? modification_ms : inode.creation_ms;
+    namespace_rdunlock(master->ns);
 }
 
-static int64_t read_namespace(const struct master *master, enum figure figure)
+static void read_namespace(const struct master *master, struct figures *out)
 {
     struct namespace *ns = master->ns;
     struct namespace_counts counts;
-    uint64_t value = 0;
 
     namespace_rdlock(ns);
-    switch (figure) {
-    case FIGURE_PATHS:
-        namespace_counts(ns, &counts);
-        value = counts.files + counts.directories;
-        break;
-    case FIGURE_INODE_HEAP:
-        namespace_counts(ns, &counts);
-        value = counts.heap_bytes;
-        break;
-    case FIGURE_PINNED:
-        value = namespace_set_count(ns, NAMESPACE_PINNED);
-        break;
-    case FIGURE_TO_BE_PERSISTED:
-        value = namespace_set_count(ns, NAMESPACE_TO_BE_PERSISTED);
-        break;
-    case FIGURE_UNPERSISTED_SINCE:
-        value = (uint64_t)read_unpersisted_since(ns);
-        break;
-    case FIGURE_TTL:
-        value = namespace_set_count(ns, NAMESPACE_TTL);
-        break;
-    case FIGURE_LOST_FILES:
-        value = namespace_set_count(ns, NAMESPACE_LOST);
-        break;
-    default:
-        value = namespace_set_count(ns, NAMESPACE_REPLICATION);
-        break;
-    }
+    namespace_counts(ns, &counts);
+    out->paths = (int64_t)(counts.files + counts.directories);
+    out->inode_heap = (int64_t)counts.heap_bytes;
+    out->pinned = (int64_t)namespace_set_count(ns, NAMESPACE_PINNED);
+    out->to_be_persisted = (int64_t)namespace_set_count(ns, NAMESPACE_TO_BE_PERSISTED);
+    out->ttl = (int64_t)namespace_set_count(ns, NAMESPACE_TTL);
+    out->lost_files = (int64_t)namespace_set_count(ns, NAMESPACE_LOST);
+    out->replication = (int64_t)namespace_set_count(ns, NAMESPACE_REPLICATION);
     namespace_rdunlock(ns);
-    return (int64_t)value;
 }
 
-static int64_t read_blocks(const struct master *master, enum figure figure)
+static void read_blocks(const struct master *master, struct figures *out)
 {
     struct block_totals totals;
 
     block_master_totals(master->blocks, &totals);
-    switch (figure) {
-    case FIGURE_BLOCKS:
-        return (int64_t)totals.blocks;
-    case FIGURE_REPLICAS:
-        return (int64_t)totals.replicas;
-    case FIGURE_TO_REMOVE:
-        return (int64_t)totals.blocks_to_remove;
-    case FIGURE_BLOCK_HEAP:
-        return (int64_t)totals.table_bytes;
-    case FIGURE_CAPACITY:
-        return totals.capacity_bytes;
-    case FIGURE_USED:
-        return totals.used_bytes;
-    case FIGURE_FREE:
-        return totals.capacity_bytes - totals.used_bytes;
-    case FIGURE_WORKERS:
-        return totals.live_workers;
-    default:
-        return totals.lost_workers;
-    }
-}
-
-static int64_t role_of(enum journal_phase phase)
-{
-    return phase == JOURNAL_LEADER ? 2 : phase == JOURNAL_FOLLOWER ? 1 : 0;
+    out->blocks = (int64_t)totals.blocks;
+    out->replicas = (int64_t)totals.replicas;
+    out->to_remove = (int64_t)totals.blocks_to_remove;
+    out->block_heap = (int64_t)totals.table_bytes;
+    out->capacity = totals.capacity_bytes;
+    out->used = totals.used_bytes;
+    out->free = totals.capacity_bytes - totals.used_bytes;
+    out->workers = totals.live_workers;
+    out->lost_workers = totals.lost_workers;
 }
 
 static int64_t read_lag(const struct master *master, const struct journal_status *status)
@@ -249,72 +124,122 @@ static bool is_checkpoint_overdue(const struct master *master, const struct jour
                conf_ms(master->conf, CONF_ALLUXIO_MASTER_JOURNAL_CHECKPOINT_WARNING_THRESHOLD_TIME);
 }
 
-static int64_t read_journal(const struct master *master, enum figure figure)
+static void read_leader(const struct master *master, struct figures *out)
+{
+    out->leader_index = read_leader_index(master);
+}
+
+static void read_journal(const struct master *master, struct figures *out)
 {
     struct journal_status status;
 
     journal_status(master->journal, &status);
-    switch (figure) {
-    case FIGURE_CHANGES:
-        return (int64_t)status.changes;
-    case FIGURE_APPLIED:
-        return (int64_t)status.applied_index;
-    case FIGURE_SINCE_CHECKPOINT:
-        return (int64_t)(status.applied_index - status.checkpoint_index);
-    case FIGURE_CHECKPOINT_TIME:
-        return status.checkpoint_wall_ms;
-    case FIGURE_CHECKPOINT_INDEX:
-        return (int64_t)status.checkpoint_index;
-    case FIGURE_CHECKPOINT_WARN:
-        return is_checkpoint_overdue(master, &status);
-    case FIGURE_JOURNAL_FREE:
-        return (int64_t)status.free_bytes;
-    case FIGURE_JOURNAL_FREE_PERCENT:
-        return status.free_percent;
-    case FIGURE_TERM:
-        return (int64_t)status.term;
-    case FIGURE_WAITING_CHANGES:
-        return (int64_t)status.waiting;
-    case FIGURE_LAG:
-        return read_lag(master, &status);
-    default:
-        return role_of(status.phase);
-    }
+    out->changes = (int64_t)status.changes;
+    out->applied = (int64_t)status.applied_index;
+    out->since_checkpoint = (int64_t)(status.applied_index - status.checkpoint_index);
+    out->checkpoint_time = status.checkpoint_wall_ms;
+    out->checkpoint_index = (int64_t)status.checkpoint_index;
+    out->checkpoint_warn = is_checkpoint_overdue(master, &status);
+    out->journal_free = (int64_t)status.free_bytes;
+    out->journal_free_percent = status.free_percent;
+    out->term = (int64_t)status.term;
+    out->waiting_changes = (int64_t)status.waiting;
+    out->lag = read_lag(master, &status);
+    out->role = status.phase == JOURNAL_LEADER ? 2 : status.phase == JOURNAL_FOLLOWER ? 1 : 0;
 }
+
+/* Read what this module keeps itself. */
+static void read_own(const struct master *master, struct figures *out)
+{
+    out->root_total = atomic_load(&root_total_bytes);
+    out->root_used = atomic_load(&root_used_bytes);
+    out->root_free =
+        out->root_total < 0 || out->root_used < 0 ? -1 : out->root_total - out->root_used;
+    out->start = master->start_ms;
+    out->backup_inodes = atomic_load(&last_backups[MASTER_BACKUP_TAKEN].inodes);
+    out->backup_time = atomic_load(&last_backups[MASTER_BACKUP_TAKEN].took_ms);
+    out->restore_inodes = atomic_load(&last_backups[MASTER_BACKUP_RESTORED].inodes);
+    out->restore_time = atomic_load(&last_backups[MASTER_BACKUP_RESTORED].took_ms);
+}
+
+#define FIGURE(field) offsetof(struct figures, field)
+
+static const struct gauge {
+    void (*read)(const struct master *master, struct figures *out);
+    size_t offset; /* of the value in struct figures */
+    const char *name, *help;
+} gauges[] = {
+    {read_namespace, FIGURE(paths), "Master.TotalPaths", "Files and directories"},
+    {read_namespace, FIGURE(pinned), "Master.FilesPinned", "Pinned files"},
+    {read_namespace, FIGURE(to_be_persisted), "Master.FilesToBePersisted",
+     "Files waiting to be persisted"},
+    {read_oldest, FIGURE(unpersisted_since), "Master.FilesToBePersistedSince",
+     "Last write time of the oldest file waiting to be persisted, ms since 1970; 0: none"},
+    {read_namespace, FIGURE(lost_files), "Master.LostFileCount", "Files whose data was lost"},
+    {read_namespace, FIGURE(replication), "Master.ReplicationLimitedFiles",
+     "Files with a replication bound"},
+    {read_namespace, FIGURE(ttl), "Master.TTLInodes", "Files and directories with a TTL"},
+    {read_namespace, FIGURE(inode_heap), "Master.InodeHeapSize", "Bytes of memory for inodes"},
+    {read_blocks, FIGURE(blocks), "Master.UniqueBlocks", "Blocks that some worker holds"},
+    {read_blocks, FIGURE(replicas), "Master.BlockReplicaCount", "Copies of blocks on workers"},
+    {read_blocks, FIGURE(to_remove), "Master.ToRemoveBlockCount",
+     "Blocks pending removal on workers"},
+    {read_blocks, FIGURE(block_heap), "Master.BlockHeapSize",
+     "Bytes of memory for block locations"},
+    {read_blocks, FIGURE(capacity), "Cluster.CapacityTotal", "Bytes of all live workers"},
+    {read_blocks, FIGURE(used), "Cluster.CapacityUsed", "Used bytes of all live workers"},
+    {read_blocks, FIGURE(free), "Cluster.CapacityFree", "Free bytes of all live workers"},
+    {read_blocks, FIGURE(workers), "Cluster.Workers", "Live workers"},
+    {read_blocks, FIGURE(lost_workers), "Cluster.LostWorkers", "Lost workers"},
+    {read_journal, FIGURE(changes), "Master.JournalSequenceNumber",
+     "Changes applied since the start"},
+    {read_journal, FIGURE(applied), "Master.JournalLastAppliedCommitIndex",
+     "Raft index applied last"},
+    {read_journal, FIGURE(since_checkpoint), "Master.JournalEntriesSinceCheckPoint",
+     "Raft entries since the last checkpoint"},
+    {read_journal, FIGURE(checkpoint_time), "Master.JournalLastCheckPointTime",
+     "When the last checkpoint was taken, ms since 1970"},
+    {read_journal, FIGURE(checkpoint_index), "Master.EmbeddedJournalSnapshotLastIndex",
+     "Raft index of the last checkpoint, taken here or fetched"},
+    {read_journal, FIGURE(checkpoint_warn), "Master.JournalCheckpointWarn",
+     "1: a checkpoint is due, and the last one is older than "
+     "alluxio.master.journal.checkpoint.warning.threshold.time"},
+    {read_journal, FIGURE(journal_free), "Master.JournalFreeBytes",
+     "Free bytes on the journal's disk"},
+    {read_journal, FIGURE(journal_free_percent), "Master.JournalFreePercent",
+     "Free space on the journal's disk, in percent"},
+    {read_journal, FIGURE(term), "Master.JournalTerm", "Current Raft term"},
+    {read_journal, FIGURE(lag), "Master.JournalLagEntries",
+     "Raft entries committed but not applied; on the leader, the largest lag of a standby"},
+    {read_journal, FIGURE(waiting_changes), "Master.JournalWaitingChanges",
+     "Namespace changes waiting for the journal"},
+    {read_journal, FIGURE(role), "Master.RoleId", "0 unavailable, 1 standby, 2 primary"},
+    {read_leader, FIGURE(leader_index), "Cluster.LeaderIndex",
+     "Index of the leader among the configured masters"},
+    {read_own, FIGURE(root_total), "Cluster.RootUfsCapacityTotal",
+     "Bytes of the root UFS, -1 unknown"},
+    {read_own, FIGURE(root_used), "Cluster.RootUfsCapacityUsed",
+     "Used bytes of the root UFS, -1 unknown"},
+    {read_own, FIGURE(root_free), "Cluster.RootUfsCapacityFree",
+     "Free bytes of the root UFS, -1 unknown"},
+    {read_own, FIGURE(start), "Master.StartTime", "When this master started, ms since 1970"},
+    {read_own, FIGURE(backup_inodes), "Master.LastBackupEntriesCount",
+     "Inodes in the last backup that this master took, -1 none"},
+    {read_own, FIGURE(backup_time), "Master.LastBackupTimeMs",
+     "Duration of the last backup in ms, -1 none"},
+    {read_own, FIGURE(restore_inodes), "Master.LastBackupRestoreCount",
+     "Inodes that this master restored from a backup, -1 none"},
+    {read_own, FIGURE(restore_time), "Master.LastBackupRestoreTimeMs",
+     "Duration of the last restore in ms, -1 none"},
+};
 
 static int64_t read_gauge(void *context)
 {
     const struct gauge *gauge = context;
-    enum figure figure = (enum figure)(gauge - gauges);
-    int64_t total = master_metrics_root_ufs_total(), used = master_metrics_root_ufs_used();
+    struct figures figures = {0};
 
-    switch (figure) {
-    case FIGURE_LEADER_INDEX:
-        return read_leader_index(gauge->master);
-    case FIGURE_ROOT_TOTAL:
-        return total;
-    case FIGURE_ROOT_USED:
-        return used;
-    case FIGURE_ROOT_FREE:
-        return total < 0 || used < 0 ? -1 : total - used;
-    case FIGURE_START:
-        return gauge->master->start_ms;
-    case FIGURE_BACKUP_INODES:
-        return atomic_load(&last_backups[MASTER_BACKUP_TAKEN].inodes);
-    case FIGURE_BACKUP_TIME:
-        return atomic_load(&last_backups[MASTER_BACKUP_TAKEN].took_ms);
-    case FIGURE_RESTORE_INODES:
-        return atomic_load(&last_backups[MASTER_BACKUP_RESTORED].inodes);
-    case FIGURE_RESTORE_TIME:
-        return atomic_load(&last_backups[MASTER_BACKUP_RESTORED].took_ms);
-    default:
-        break;
-    }
-    if (figure <= FIGURE_INODE_HEAP) {
-        return read_namespace(gauge->master, figure);
-    }
-    return figure <= FIGURE_LOST_WORKERS ? read_blocks(gauge->master, figure)
-                                         : read_journal(gauge->master, figure);
+    gauge->read(registered, &figures);
+    return *(const int64_t *)((const char *)&figures + gauge->offset);
 }
 
 /* Return true if this master exports the metric. As in Alluxio, only the leader exports Cluster.*,
@@ -322,15 +247,15 @@ static int64_t read_gauge(void *context)
 static bool should_export(const char *name)
 {
     return strncmp(name, "Cluster.", strlen("Cluster.")) != 0 ||
-           strcmp(name, gauges[FIGURE_LEADER_INDEX].name) == 0 ||
-           journal_phase(gauges[FIGURE_ROLE].master->journal) == JOURNAL_LEADER;
+           strcmp(name, "Cluster.LeaderIndex") == 0 ||
+           journal_phase(registered->journal) == JOURNAL_LEADER;
 }
 
 void master_metrics_register(struct master *master)
 {
-    for (size_t i = 0; i < FIGURES; i++) {
-        gauges[i].master = master;
-        metric_gauge_fn(gauges[i].name, gauges[i].help, read_gauge, &gauges[i]);
+    registered = master;
+    for (size_t i = 0; i < sizeof(gauges) / sizeof(gauges[0]); i++) {
+        metric_gauge_fn(gauges[i].name, gauges[i].help, read_gauge, (void *)&gauges[i]);
     }
     metrics_choose_for_prometheus(should_export);
     metrics_register_process();
