@@ -1,4 +1,4 @@
-/* UFS driver interface. Only ufs.c and the drivers include this.
+/* UFS driver interface. Only ufs.c, the registry and the drivers include this.
  *
  * Each function has the contract of its namesake in ufs.h. ufs.c guarantees that:
  * - paths begin with "/", have no empty, "." or ".." component and no trailing slash;
@@ -25,7 +25,7 @@ struct ufs_driver {
     bool may_hang;               /* calls have no timeout; see ufs_silent_ms() */
 
     /* @scheme is the URI's scheme, such as "s3a"; a driver may serve several. @root is what follows
-     * "scheme://" (or "scheme:"), such as "/data" or "bucket/prefix". On success ufs.c sets
+     * "scheme://" (or "scheme:"), such as "/data" or "bucket/prefix". ufs_open() then sets
      * (*out_ufs)->driver and ->uri. */
     enum alx_code (*open)(const char *scheme, const char *root, const struct ufs_option *options,
                           size_t option_count, struct ufs **out_ufs, struct alx_error *err);
@@ -124,7 +124,7 @@ struct ufs_driver {
 /* Base structs. Drivers embed them and use container_of. */
 struct ufs {
     const struct ufs_driver *driver;
-    char *uri; /* owned by ufs.c */
+    char *uri; /* owned by ufs_registry.c */
     struct ufs_meter meter;
     uint32_t leftovers_ms; /* see ufs_remove_leftovers(); 0: keep them */
     /* For ufs_silent_ms(). */

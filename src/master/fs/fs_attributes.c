@@ -361,7 +361,7 @@ static enum alx_code read_page(struct fs_call *call, uint64_t directory_id, stru
     }
     namespace_rdlock(ns);
     size_t count = namespace_path(ns, directory_id, directory)
-                       ? namespace_children(ns, directory_id, page->after, views, PAGE)
+                       ? namespace_next_children(ns, directory_id, page->after, views, PAGE)
                        : 0;
     for (size_t i = 0; code == ALX_OK && i < count; i++) {
         /* Skip nested mounts: they have another UFS and need their own call. */
@@ -374,9 +374,6 @@ static enum alx_code read_page(struct fs_call *call, uint64_t directory_id, stru
         if (code == ALX_OK && !copy_target(call, &views[i], path, &page->targets[page->count++])) {
             code = alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
         }
-    }
-    if (count > 0) {
-        memcpy(page->after, views[count - 1].name, views[count - 1].name_bytes + 1u);
     }
     namespace_rdunlock(ns);
     page->more = count == PAGE;

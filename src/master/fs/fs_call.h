@@ -257,6 +257,9 @@ fs_check_parent_writable(struct fs_call *call, const struct inode_view *inode, c
 ALX_MUST_USE enum alx_code fs_check_existing(struct fs_call *call,
                                              const struct namespace_lookup *found,
                                              uint64_t existing_id, const char *path);
+/* As fs_lookup(), and fs_check_rewritable(). */
+ALX_MUST_USE enum alx_code fs_lookup_rewritable(struct fs_call *call, const char *path,
+                                                struct namespace_lookup *out);
 /* Check that the caller may replace the file's content, as if writing in place. */
 ALX_MUST_USE enum alx_code fs_check_rewritable(struct fs_call *call, const struct inode_view *inode,
                                                const char *path);

@@ -195,11 +195,8 @@ void fs_begin_commit(struct fs_call *call, const Alluxd__Posix__CommitFilePReque
     code = fs_path_of_id(call, (uint64_t)commit->file_id, path);
     if (code == ALX_OK && !done) {
         call->path = arena_strdup(call->arena, path);
-        code = call->path != NULL ? fs_lookup(call, path, &lookup)
+        code = call->path != NULL ? fs_lookup_rewritable(call, path, &lookup)
                                   : alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    }
-    if (code == ALX_OK && !done) {
-        code = fs_check_rewritable(call, &lookup.inode, path);
     }
     namespace_rdunlock(master->ns);
     if (done && code != ALX_PERMISSION_DENIED) {

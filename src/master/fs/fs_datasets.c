@@ -22,18 +22,10 @@ struct path_default {
 /* Find @key at @path or its nearest ancestor that has it. */
 static struct path_default find_default(const char *key, struct datasets *all, const char *path)
 {
-    char at[PATH_BUFFER_BYTES], space[sizeof(PATH_CONF_SPACE) + PATH_BUFFER_BYTES];
+    char at[PATH_BUFFER_BYTES];
     struct path_default found = {0};
-    const char *value;
+    const char *value = namespace_path_default(all->call->master->ns, path, key, at);
 
-    (void)snprintf(at, sizeof(at), "%s", path);
-    for (;; path_parent(at, at)) {
-        (void)snprintf(space, sizeof(space), PATH_CONF_SPACE "%s", at);
-        value = namespace_key(all->call->master->ns, space, key);
-        if (value != NULL || strcmp(at, "/") == 0) {
-            break;
-        }
-    }
     if (value != NULL) {
         found.path = arena_strdup(all->call->arena, at);
         found.value = arena_strdup(all->call->arena, value);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "common/base/assert.h"
 #include "common/base/map.h"
@@ -27,11 +28,7 @@ struct fs_delays {
 static void sleep_until(const struct clock *clock, uint64_t due_ms)
 {
     for (uint64_t now_ms; (now_ms = clock_mono_ms(clock)) < due_ms;) {
-        uint64_t ms = due_ms - now_ms;
-        struct timespec time = {.tv_sec = (time_t)(ms / 1000),
-                                .tv_nsec = (long)(ms % 1000) * 1000000};
-
-        (void)nanosleep(&time, NULL); /* a signal only ends it early */
+        (void)usleep((useconds_t)(due_ms - now_ms) * 1000); /* a signal only ends it early */
     }
 }
 
@@ -143,8 +140,8 @@ static void add_names(struct fs_call *call)
     delegation->names = arena_alloc(call->arena, NAMES_MAX * sizeof(delegation->names[0]));
     do {
         namespace_rdlock(ns);
-        count =
-            namespace_children(ns, (uint64_t)delegation->directory_id, after, views, NAMES_PAGE);
+        count = namespace_next_children(ns, (uint64_t)delegation->directory_id, after, views,
+                                        NAMES_PAGE);
         if (delegation->names == NULL || delegation->n_names + count > NAMES_MAX) {
             namespace_rdunlock(ns);
             delegations_revoke(call->master->delegations, (uint64_t)delegation->directory_id);
@@ -154,9 +151,6 @@ static void add_names(struct fs_call *call)
         for (size_t i = 0; i < count; i++) {
             delegation->names[delegation->n_names++] =
                 hash_bytes(views[i].name, views[i].name_bytes);
-        }
-        if (count > 0) {
-            memcpy(after, views[count - 1].name, views[count - 1].name_bytes + 1u);
         }
         namespace_rdunlock(ns);
     } while (count == NAMES_PAGE);

@@ -80,10 +80,7 @@ void fs_add_block(struct fs_call *call)
     enum alx_code code = fs_path_of_id(call, (uint64_t)request->file_id, path);
     bool there = code != ALX_NOT_FOUND;
     if (code == ALX_OK) {
-        code = fs_lookup(call, path, &found);
-    }
-    if (code == ALX_OK) {
-        code = fs_check_rewritable(call, &found.inode, path);
+        code = fs_lookup_rewritable(call, path, &found);
     }
     namespace_rdunlock(call->master->ns);
     if (!there) {
@@ -419,12 +416,9 @@ static enum alx_code free_children(struct fs_call *call, struct freeing *freeing
 
     do {
         namespace_rdlock(call->master->ns);
-        count = namespace_children(call->master->ns, id, after, views, FREE_PAGE);
+        count = namespace_next_children(call->master->ns, id, after, views, FREE_PAGE);
         for (size_t i = 0; code == ALX_OK && i < count; i++) {
             code = free_inode(call, freeing, &views[i]);
-        }
-        if (count > 0) {
-            memcpy(after, views[count - 1].name, views[count - 1].name_bytes + 1u);
         }
         namespace_rdunlock(call->master->ns);
     } while (code == ALX_OK && count == FREE_PAGE);

@@ -147,29 +147,19 @@ static void submit_producer(struct list_stream *stream)
     }
 }
 
-static void resume(struct rpc_call *rpc)
+/* After a cancellation, the producer sees that and ends. */
+void fs_list_resume(void *service, struct rpc_call *rpc)
 {
     struct list_stream *stream = rpc_call_state(rpc);
     int pausing = LIST_PAUSING, paused = LIST_PAUSED;
 
+    (void)service;
     if (stream == NULL || atomic_compare_exchange_strong(&stream->phase, &pausing, LIST_WOKEN)) {
         return;
     }
     if (atomic_compare_exchange_strong(&stream->phase, &paused, LIST_RUNNING)) {
         submit_producer(stream);
     }
-}
-
-void fs_list_on_writable(void *service, struct rpc_call *rpc)
-{
-    (void)service;
-    resume(rpc);
-}
-
-void fs_list_on_cancel(void *service, struct rpc_call *rpc)
-{
-    (void)service;
-    resume(rpc); /* the producer sees the cancellation and ends */
 }
 
 enum alx_code fs_new_lister(struct fs_call *call, struct lister_options *options,

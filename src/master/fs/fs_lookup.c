@@ -144,6 +144,14 @@ enum alx_code fs_lookup_for(struct fs_call *call, const char *path, unsigned bit
     return permission_check(&call->caller, &out->inode, bits, path, &call->err);
 }
 
+enum alx_code fs_lookup_rewritable(struct fs_call *call, const char *path,
+                                   struct namespace_lookup *out)
+{
+    enum alx_code code = fs_lookup(call, path, out);
+
+    return code != ALX_OK ? code : fs_check_rewritable(call, &out->inode, path);
+}
+
 enum alx_code fs_path_of_id(struct fs_call *call, uint64_t id, char out_path[PATH_BUFFER_BYTES])
 {
     return namespace_path(call->master->ns, id, out_path)

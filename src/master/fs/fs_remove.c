@@ -411,7 +411,7 @@ static enum alx_code check_directory(struct fs_call *call, uint64_t id, struct i
 
     do {
         namespace_rdlock(ns);
-        count = namespace_children(ns, id, after, views, PAGE);
+        count = namespace_next_children(ns, id, after, views, PAGE);
         if (count > 0 && namespace_get(ns, id, &self)) {
             code = permission_check(&call->caller, &self, PERMISSION_WRITE | PERMISSION_EXECUTE,
                                     namespace_path(ns, id, path) ? path : call->path, &call->err);
@@ -421,9 +421,6 @@ static enum alx_code check_directory(struct fs_call *call, uint64_t id, struct i
             if (views[i].directory && views[i].length_bytes > 0) {
                 id_stack_push(todo, views[i].id);
             }
-        }
-        if (count > 0) {
-            memcpy(after, views[count - 1].name, views[count - 1].name_bytes + 1u);
         }
         namespace_rdunlock(ns);
     } while (code == ALX_OK && count == PAGE);
@@ -452,7 +449,7 @@ static bool is_written_beside(const struct namespace *ns, uint64_t directory_id)
     size_t count;
 
     do {
-        count = namespace_children(ns, directory_id, after, views, PAGE);
+        count = namespace_next_children(ns, directory_id, after, views, PAGE);
         for (size_t i = 0; i < count; i++) {
             const struct inode_view *view = &views[i];
 
@@ -462,9 +459,6 @@ static bool is_written_beside(const struct namespace *ns, uint64_t directory_id)
             if (!view->completed && aside_is_rewritten(view->name)) {
                 return true;
             }
-        }
-        if (count > 0) {
-            memcpy(after, views[count - 1].name, views[count - 1].name_bytes + 1u);
         }
     } while (count == PAGE);
     return false;

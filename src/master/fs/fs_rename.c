@@ -41,16 +41,6 @@ static enum alx_code mount_point(struct fs_call *call, const char *why)
     return call->err.code;
 }
 
-static enum alx_code fail_cross_device(struct fs_call *call)
-{
-    const struct renaming *renaming = call->state;
-
-    return alx_fail_posix(&call->err, ALX_INVALID_ARGUMENT, EXDEV,
-                          "Renaming %.180s to %.180s is not allowed across mount points: copy and "
-                          "delete instead",
-                          call->path, renaming->to);
-}
-
 /* Check that an incomplete file may be replaced while its writer continues. A writer that has
  * blocks under the file's id cannot append them to another file. A writer that truncated an
  * existing file cannot recognize it by its creation time, which may be shared, so such a file is
@@ -203,7 +193,11 @@ static enum alx_code check_paths(struct fs_call *call)
         code = check_target(call, &source.inode, &target);
     }
     if (code == ALX_OK && source.mount.id != target.mount.id) {
-        code = fail_cross_device(call);
+        code =
+            alx_fail_posix(&call->err, ALX_INVALID_ARGUMENT, EXDEV,
+                           "Renaming %.180s to %.180s is not allowed across mount points: copy and "
+                           "delete instead",
+                           call->path, renaming->to);
     }
     if (code == ALX_OK) {
         code = fs_check_writable_mount(call, &source.mount, call->path);

@@ -36,7 +36,7 @@ static enum alx_code persist_children(struct fs_call *call, uint64_t directory_i
         size_t file_count = 0;
 
         namespace_rdlock(call->master->ns);
-        count = namespace_children(call->master->ns, directory_id, after, views, PAGE);
+        count = namespace_next_children(call->master->ns, directory_id, after, views, PAGE);
         for (size_t i = 0; i < count; i++) {
             if (views[i].directory) {
                 id_stack_push(todo, views[i].id);
@@ -45,9 +45,6 @@ static enum alx_code persist_children(struct fs_call *call, uint64_t directory_i
                 views[i].persistence == INODE_NOT_PERSISTED) {
                 files[file_count++] = views[i].id;
             }
-        }
-        if (count > 0) {
-            memcpy(after, views[count - 1].name, views[count - 1].name_bytes + 1u);
         }
         namespace_rdunlock(call->master->ns);
         code = persist_page(call, files, file_count);

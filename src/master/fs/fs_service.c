@@ -189,7 +189,7 @@ static const struct rpc_method methods[] = {
     {CLIENT("GetStatus", get_status_prequest, fs_get_status, FS_FILE_INFO_OPS, "getFileInfo")},
     {FS_CLIENT_PATH("ListStatus"), RPC_CALLER_USER, .on_start = on_list_start,
      .on_message = fs_list_on_message, .on_half_close = fs_list_on_half_close,
-     .on_writable = fs_list_on_writable, .on_cancel = fs_list_on_cancel,
+     .on_writable = fs_list_resume, .on_cancel = fs_list_resume,
      .data = FS_METHOD(alluxio__grpc__file__list_status_prequest, fs_list_status,
                        .audited = "listStatus")},
     {CLIENT("ListStatusPartial", list_status_partial_prequest, fs_list_status_partial,

@@ -43,8 +43,7 @@ void fs_list_fresh(struct fs_call *call, const char *path,
                    const Alluxio__Grpc__File__ListStatusPOptions *options, fs_step_fn next);
 void fs_list_on_message(void *service, struct rpc_call *rpc, struct rpc_bytes message);
 void fs_list_on_half_close(void *service, struct rpc_call *rpc);
-void fs_list_on_writable(void *service, struct rpc_call *rpc);
-void fs_list_on_cancel(void *service, struct rpc_call *rpc);
+void fs_list_resume(void *service, struct rpc_call *rpc);
 /* fs_create.c */
 void fs_create_file(struct fs_call *call);
 void fs_rewrite_file(struct fs_call *call);

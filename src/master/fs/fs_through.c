@@ -196,10 +196,7 @@ static enum alx_code check_writer(struct fs_call *call)
 
     if (code == ALX_OK) {
         namespace_rdlock(call->master->ns);
-        code = fs_lookup(call, call->path, &found);
-        if (code == ALX_OK) {
-            code = fs_check_rewritable(call, &found.inode, call->path);
-        }
+        code = fs_lookup_rewritable(call, call->path, &found);
         namespace_rdunlock(call->master->ns);
     }
     return code;

@@ -46,10 +46,7 @@ void fs_take_turn(struct fs_call *call)
         return;
     }
     namespace_rdlock(call->master->ns);
-    code = fs_lookup(call, call->path, &found);
-    if (code == ALX_OK) {
-        code = fs_check_rewritable(call, &found.inode, call->path);
-    }
+    code = fs_lookup_rewritable(call, call->path, &found);
     namespace_rdunlock(call->master->ns);
     if (code != ALX_OK) {
         fs_fail(call);

@@ -40,16 +40,9 @@ char *copy_target_of(const struct copying *copying, const char *path)
 static const char *default_of(const struct copying *copying, const struct copy_item *item,
                               const char *key)
 {
-    char space[sizeof(PATH_CONF_SPACE) + PATH_BUFFER_BYTES] = PATH_CONF_SPACE;
-    char *at = space + strlen(PATH_CONF_SPACE);
-    const char *value;
+    char at[PATH_BUFFER_BYTES];
 
-    (void)snprintf(at, PATH_BUFFER_BYTES, "%s", item->wire.target);
-    while ((value = namespace_key(copying->job->master->ns, space, key)) == NULL &&
-           strcmp(at, "/") != 0) {
-        path_parent(at, at);
-    }
-    return value;
+    return namespace_path_default(copying->job->master->ns, item->wire.target, key, at);
 }
 
 /* Parse a count. Return false if @text is NULL. */
@@ -212,14 +205,11 @@ static enum alx_code check_directory(const struct copying *copying, const char *
         path_parent(target, above);
     }
     for (;;) {
-        char parent[PATH_BUFFER_BYTES];
-
         code = permission_lookup(&copying->caller, ns, above, &found, err);
         if (code != ALX_OK || found.found || strcmp(above, "/") == 0) {
             break;
         }
-        path_parent(above, parent);
-        memcpy(above, parent, sizeof(above));
+        path_parent(above, above);
     }
     if (code == ALX_OK && !found.inode.directory) {
         code = alx_fail(err, ALX_ALREADY_EXISTS, "%s is not a directory", above);
@@ -392,10 +382,18 @@ static enum load_walk_end fill_wave(struct copying *copying, load_walk_fn see)
     return end;
 }
 
-void copy_note_failure(struct job *job, const char *path, const struct alx_error *error)
+/* The caller holds the job's lock. */
+static void note_failure(struct job *job, const char *path, const struct alx_error *error)
 {
     job->message->progress->files_failed++;
     job_add_failure(job, path, error->message);
+}
+
+void copy_note_failure(struct copying *copying, const char *path, const struct alx_error *error)
+{
+    pthread_mutex_lock(&copying->job->lock);
+    note_failure(copying->job, path, error);
+    pthread_mutex_unlock(&copying->job->lock);
 }
 
 void copy_settle(struct copying *copying)
@@ -411,7 +409,7 @@ void copy_settle(struct copying *copying)
         const struct copy_item *item = &copying->items[i];
 
         if (item->error.code != ALX_OK) {
-            copy_note_failure(copying->job, item->path, &item->error);
+            note_failure(copying->job, item->path, &item->error);
             progress->bytes_failed += item->bytes;
             if (item->counted) {
                 progress->files -= progress->files > 0;
@@ -466,9 +464,7 @@ static bool enter_with_retries(struct copying *copying)
         }
     }
     if (error.code != ALX_OK) {
-        pthread_mutex_lock(&copying->job->lock);
-        copy_note_failure(copying->job, copying->walk.directory, &error);
-        pthread_mutex_unlock(&copying->job->lock);
+        copy_note_failure(copying, copying->walk.directory, &error);
     }
     return true;
 }

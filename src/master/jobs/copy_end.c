@@ -132,9 +132,7 @@ static bool set_mode(struct copying *copying, const char *path)
     }
     copying->count = 0;
     if (item->error.code != ALX_OK) {
-        pthread_mutex_lock(&copying->job->lock);
-        copy_note_failure(copying->job, path, &item->error);
-        pthread_mutex_unlock(&copying->job->lock);
+        copy_note_failure(copying, path, &item->error);
     }
     return true;
 }
@@ -207,8 +205,6 @@ static bool remove_leftovers(struct copying *copying, const char *path)
  * stop or restart. */
 static bool leave_directories(struct copying *copying, char path[PATH_BUFFER_BYTES])
 {
-    char parent[PATH_BUFFER_BYTES];
-
     while (path_has_prefix(path, copying->root) &&
            (copying->walk.ended || !path_has_prefix(copying->walk.directory, path))) {
         if (!remove_leftovers(copying, path) || !set_mode(copying, path) ||
@@ -218,8 +214,7 @@ static bool leave_directories(struct copying *copying, char path[PATH_BUFFER_BYT
         if (strcmp(path, copying->root) == 0) {
             break;
         }
-        path_parent(path, parent);
-        memcpy(path, parent, sizeof(parent));
+        path_parent(path, path);
     }
     return true;
 }

@@ -64,8 +64,8 @@ void copy_fill_owner(const struct copying *copying, uint32_t mode,
 bool copy_next_wave(struct copying *copying, load_walk_fn see, enum load_walk_end *out_end);
 /* Count the wave and advance the job's cursor past it. */
 void copy_settle(struct copying *copying);
-/* Record a failed file. The caller holds the job's lock. */
-void copy_note_failure(struct job *job, const char *path, const struct alx_error *error);
+/* Record a failed file. */
+void copy_note_failure(struct copying *copying, const char *path, const struct alx_error *error);
 
 /* --- copy_wave.c --- */
 

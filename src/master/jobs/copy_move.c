@@ -60,13 +60,6 @@ void copy_see_moved(struct copying *copying, const struct inode_view *file, cons
     } /* otherwise the first walk reported the error */
 }
 
-static void report_kept(struct copying *copying, const char *path, const struct alx_error *error)
-{
-    pthread_mutex_lock(&copying->job->lock);
-    copy_note_failure(copying->job, path, error);
-    pthread_mutex_unlock(&copying->job->lock);
-}
-
 /* Return true if a failure was reported for @path or a descendant. */
 static bool is_reported(const struct copying *copying, const char *path)
 {
@@ -135,11 +128,11 @@ static void report_remaining(struct copying *copying, const char *path,
     (void)find_names(copying, path, names, &count);
     for (size_t i = 0; i < count; i++) {
         if (names[i] != NULL && !is_reported(copying, names[i])) {
-            report_kept(copying, names[i], &added);
+            copy_note_failure(copying, names[i], &added);
         }
     }
     if (!is_reported(copying, path)) {
-        report_kept(copying, path, error);
+        copy_note_failure(copying, path, error);
     }
 }
 

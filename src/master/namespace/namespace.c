@@ -375,6 +375,17 @@ const char *namespace_fingerprint(const struct inode_view *inode, struct arena *
     return text;
 }
 
+size_t namespace_next_children(const struct namespace *ns, uint64_t parent_id,
+                               char after[LIMIT_NAME_BYTES + 1], struct inode_view *out, size_t max)
+{
+    size_t count = namespace_children(ns, parent_id, after, out, max);
+
+    if (count > 0) {
+        memcpy(after, out[count - 1].name, out[count - 1].name_bytes + 1u);
+    }
+    return count;
+}
+
 const Alluxd__Journal__OptionalAttrs *namespace_opt_attrs(const struct inode_view *inode,
                                                           struct arena *arena)
 {

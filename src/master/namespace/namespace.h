@@ -129,6 +129,11 @@ bool namespace_is_below(const struct namespace *ns, uint64_t id, uint64_t ancest
 size_t namespace_children(const struct namespace *ns, uint64_t parent_id, const char *start_after,
                           struct inode_view *out, size_t max);
 
+/* The same for paging: also advance @after, which starts as "", past the listed children. */
+size_t namespace_next_children(const struct namespace *ns, uint64_t parent_id,
+                               char after[LIMIT_NAME_BYTES + 1], struct inode_view *out,
+                               size_t max);
+
 /* Return the fingerprint, allocated in @arena: "" if there is none, NULL if the arena is full. */
 const char *namespace_fingerprint(const struct inode_view *inode, struct arena *arena);
 /* Unpack the optional attributes into @arena: TTL, replication, pinned media, xattrs, ACLs and the
@@ -211,6 +216,10 @@ void namespace_moving_key(uint64_t id, char out[MOVING_KEY_BYTES]);
 
 /* Return a key's value, or NULL. */
 const char *namespace_key(const struct namespace *ns, const char *space, const char *key);
+/* Return the path default (`fsadmin pathConf`) of @key at @path or at its nearest ancestor that has
+ * one, or NULL. @out_path receives the path that has it. */
+const char *namespace_path_default(const struct namespace *ns, const char *path, const char *key,
+                                   char out_path[PATH_BUFFER_BYTES]);
 /* Visit all keys whose space begins with @space_prefix, ordered by space, then key. */
 typedef void (*namespace_key_fn)(void *context, const char *space, const char *key,
                                  const char *value);

@@ -44,6 +44,22 @@ const char *namespace_key(const struct namespace *ns, const char *space, const c
     return is_at(ns, at, space, key) ? ns->keys[at].value : NULL;
 }
 
+const char *namespace_path_default(const struct namespace *ns, const char *path, const char *key,
+                                   char out_path[PATH_BUFFER_BYTES])
+{
+    char space[sizeof(PATH_CONF_SPACE) + PATH_BUFFER_BYTES];
+
+    (void)snprintf(out_path, PATH_BUFFER_BYTES, "%s", path);
+    for (;; path_parent(out_path, out_path)) {
+        (void)snprintf(space, sizeof(space), PATH_CONF_SPACE "%s", out_path);
+        const char *value = namespace_key(ns, space, key);
+
+        if (value != NULL || strcmp(out_path, "/") == 0) {
+            return value;
+        }
+    }
+}
+
 void namespace_keys(const struct namespace *ns, const char *space_prefix, namespace_key_fn visit,
                     void *context)
 {

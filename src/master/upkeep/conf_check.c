@@ -332,14 +332,15 @@ static bool is_duplicate(const struct comparison *all, const struct row *row, si
     return false;
 }
 
-static Property *describe_row(struct comparison *all, const struct row *row)
+/* Append the row to @found. Return false if out of memory. */
+static bool describe_row(struct comparison *all, const struct row *row,
+                         Alluxio__Grpc__Meta__InconsistentProperties *found)
 {
-    Property *property =
-        message_new(all->arena, &alluxio__grpc__meta__inconsistent_property__descriptor);
+    Property *property = MESSAGE_APPEND(all->arena, found->properties, found->n_properties,
+                                        &alluxio__grpc__meta__inconsistent_property__descriptor);
 
-    if (property == NULL || (property->name = arena_strdup(all->arena, row->first->name)) == NULL ||
-        (property->values = arena_alloc(all->arena, all->count * sizeof(ValueEntry *))) == NULL) {
-        return NULL;
+    if (property == NULL || (property->name = arena_strdup(all->arena, row->first->name)) == NULL) {
+        return false;
     }
     for (size_t side = 0; side < all->count; side++) {
         const char *value = row->values[side];
@@ -348,17 +349,17 @@ static Property *describe_row(struct comparison *all, const struct row *row)
         if (!applies_to(row, &all->sides[side]) || is_duplicate(all, row, side)) {
             continue;
         }
-        entry = message_new(all->arena,
-                            &alluxio__grpc__meta__inconsistent_property__values_entry__descriptor);
+        entry =
+            MESSAGE_APPEND(all->arena, property->values, property->n_values,
+                           &alluxio__grpc__meta__inconsistent_property__values_entry__descriptor);
         if (entry == NULL ||
             (entry->key = arena_strdup(all->arena, value == NULL ? CONF_CHECK_NOT_SET : value)) ==
                 NULL ||
             (entry->value = servers_with(all, row, value)) == NULL) {
-            return NULL;
+            return false;
         }
-        property->values[property->n_values++] = entry;
     }
-    return property;
+    return true;
 }
 
 /* The names of Alluxio's Scope. Its report lists under SERVER the properties that also apply to
@@ -386,24 +387,11 @@ list_differences(struct comparison *all, enum conf_level level, const char *scop
 {
     Alluxio__Grpc__Meta__InconsistentProperties *found =
         message_new(all->arena, &alluxio__grpc__meta__inconsistent_properties__descriptor);
-    size_t count = 0;
 
-    for (const struct row *row = all->rows; row != NULL; row = row->next) {
-        count += row->differs;
-    }
-    if (found == NULL ||
-        (found->properties = arena_alloc(all->arena, (count + 1) * sizeof(Property *))) == NULL) {
-        return NULL;
-    }
-    for (const struct row *row = all->rows; row != NULL; row = row->next) {
+    for (const struct row *row = all->rows; found != NULL && row != NULL; row = row->next) {
         if (row->differs && row->first->property->level == level &&
-            scope_name(row->first->property->scope) == scope) {
-            Property *property = describe_row(all, row);
-
-            if (property == NULL) {
-                return NULL;
-            }
-            found->properties[found->n_properties++] = property;
+            scope_name(row->first->property->scope) == scope && !describe_row(all, row, found)) {
+            return NULL;
         }
     }
     return found;

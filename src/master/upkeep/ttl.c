@@ -267,11 +267,9 @@ static enum alx_code delete_from_namespace_only(struct pass *pass, uint64_t id,
     if (!look_up_leaf(pass, id, &leaf)) {
         return ALX_OK;
     }
-    if (leaf.holds_mount) {
-        return alx_fail(err, ALX_FAILED_PRECONDITION, "a UFS is mounted at or below %.300s",
-                        leaf.path);
-    }
-    return delete_in_namespace(pass, &leaf, true, err);
+    leaf.in_ufs = false; /* the UFS stays as it is, so it may be read-only */
+    return check_deletable(&leaf, err) != ALX_OK ? err->code
+                                                 : delete_in_namespace(pass, &leaf, true, err);
 }
 
 /* --- Freeing --- */

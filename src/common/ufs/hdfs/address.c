@@ -32,7 +32,7 @@ static const struct scheme *scheme_of(const char *name)
             return &schemes[i];
         }
     }
-    ALX_ASSERT(!"a scheme of ufs.c's registry that is not in the table above");
+    ALX_ASSERT(!"a scheme of the registry that is not in the table above");
     return &schemes[0];
 }
 

@@ -262,7 +262,7 @@ enum alx_code s3_place_init(struct s3_place *place, const char *scheme, const ch
     enum alx_code code;
 
     while (strcmp(dialect->scheme, scheme) != 0) {
-        dialect++; /* ufs.c passes only these schemes */
+        dialect++; /* the registry passes only these schemes */
     }
     *place = (struct s3_place){.dialect = dialect};
     (void)pthread_mutex_init(&place->lock, NULL); /* cannot fail with default attributes */
