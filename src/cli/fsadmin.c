@@ -1,5 +1,4 @@
 /* `alluxio fsadmin`, and its `report [summary|capacity|ufs|metrics]`. */
-#include <getopt.h>
 #include <stdlib.h>
 #include <string.h>
 

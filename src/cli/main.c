@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "cli/cli.h"
-#include "client/status/client_conf.h"
 #include "common/base/log.h"
 #include "common/base/revision.h"
 #include "common/base/version.h"

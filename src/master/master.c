@@ -3,14 +3,12 @@
  * once the journal is loaded and this master is the leader. */
 #include "master/master.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "alluxio/version.pb-c.h"
@@ -36,7 +34,6 @@
 #include "master/session/delegations.h"
 #include "master/sync/active_sync.h"
 #include "master/sync/ufs_sync.h"
-#include "master/ufs/fingerprint.h"
 #include "master/ufs/ufs_guard.h"
 #include "master/ufs/ufs_mounts.h"
 #include "master/upkeep/backup.h"

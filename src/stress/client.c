@@ -1,7 +1,6 @@
 /* `alluxio stress client`: read and write throughput of one host on large files. Each thread has
  * its own file, BASE/data-N. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/map.h"
 #include "stress/io.h"

@@ -3,7 +3,6 @@
 #include "stress/master_calls.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "alluxio/file_system_master.pb-c.h"
 #include "common/base/list.h"

@@ -7,7 +7,6 @@
 #include "alluxio/file_system_master.pb-c.h"
 #include "client/private_api.h"
 #include "client/status/client_conf.h"
-#include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/base/list.h"
 #include "common/base/messages.h"

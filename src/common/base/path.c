@@ -1,6 +1,5 @@
 #include "common/base/path.h"
 
-#include <stdio.h>
 #include <string.h>
 
 static const char alluxio_scheme[] = "alluxio:";

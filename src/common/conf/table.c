@@ -5,9 +5,7 @@
  * by address, which avoids a likely cache miss on their text. */
 #include <ctype.h>
 #include <pthread.h>
-#include <stdio.h>
 #include <string.h>
-#include <strings.h>
 
 #include "common/base/assert.h"
 #include "common/base/map.h"

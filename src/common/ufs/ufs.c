@@ -12,7 +12,6 @@
 #include "common/base/clock.h"
 #include "common/base/list.h"
 #include "common/base/trace.h"
-#include "common/http/http.h"
 #include "common/ufs/ufs_driver.h"
 
 /* Enforce the path guarantees of ufs_driver.h. */

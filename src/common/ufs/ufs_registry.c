@@ -1,14 +1,11 @@
 /* The registry of drivers: URIs, their options, and opening and closing a UFS. */
 #include "common/ufs/ufs.h"
 
-#include <inttypes.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/assert.h"
-#include "common/base/clock.h"
 #include "common/base/list.h"
 #include "common/base/trace.h"
 #include "common/http/http.h"

@@ -11,7 +11,6 @@
 #include <unistd.h>
 
 #include "common/base/list.h"
-#include "common/base/log.h"
 #include "common/base/map.h"
 
 #define GROUPS_OF_USER_MAX 1024

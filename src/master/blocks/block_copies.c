@@ -2,10 +2,7 @@
  * for the copies. */
 #include "master/blocks/block_master_internal.h"
 
-#include <inttypes.h>
 #include <string.h>
-
-#include "common/base/messages.h"
 
 #define SILENT_MS 10000u /* a few heartbeats; a silent worker gets no copies */
 

@@ -1,7 +1,6 @@
 /* Worker reports for operators and clients. */
 #include "master/blocks/block_master_internal.h"
 
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -11,7 +11,6 @@
 
 #include "common/base/assert.h"
 #include "common/base/log.h"
-#include "common/base/messages.h"
 
 #define REPLACED_MS 5000u /* a few heartbeats */
 

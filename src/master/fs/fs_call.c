@@ -7,13 +7,11 @@
  * also restarts, a limited number of times, if its change conflicts with another (ABORTED). */
 #include "master/fs/fs_call.h"
 
-#include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/assert.h"
-#include "common/base/log.h"
 #include "common/base/messages.h"
 #include "common/base/trace.h"
 #include "master/fs/file_info.h"

@@ -2,7 +2,6 @@
 #include "master/fs/fs_service.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/array.h"
 

@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "common/base/ids.h"
-#include "common/base/messages.h"
 #include "master/metastore/id_stack.h"
 #include "master/persist/persist.h"
 

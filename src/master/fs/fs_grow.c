@@ -12,7 +12,6 @@
 #include "common/base/io_memory.h"
 #include "common/base/times.h"
 #include "master/fs/fs_service.h"
-#include "master/parts.h"
 
 static enum alx_code fail_cannot_grow(struct fs_call *call, const char *ufs_path, const char *why)
 {

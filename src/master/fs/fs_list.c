@@ -10,7 +10,6 @@
 #include "master/fs/fs_service.h"
 
 #include <stdatomic.h>
-#include <string.h>
 
 #include "master/fs/lister.h"
 

@@ -3,7 +3,6 @@
  * UpdateMount are one command each, and the next use reopens the UFS. */
 #include "master/fs/fs_service.h"
 
-#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

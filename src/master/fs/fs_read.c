@@ -9,7 +9,6 @@
 
 #include "alluxd/posix.pb-c.h"
 #include "common/base/ids.h"
-#include "common/base/log.h"
 #include "common/base/messages.h"
 #include "common/base/times.h"
 #include "master/fs/fs_delegate.h"

@@ -14,7 +14,6 @@
 #include "common/base/array.h"
 #include "common/base/aside.h"
 #include "common/base/log.h"
-#include "common/base/messages.h"
 #include "common/base/times.h"
 #include "master/fs/fs_delegate.h"
 #include "master/jobs/jobs.h"

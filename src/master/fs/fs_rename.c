@@ -14,7 +14,6 @@
 #include <string.h>
 
 #include "common/base/log.h"
-#include "common/base/messages.h"
 #include "common/base/random.h"
 #include "common/base/times.h"
 #include "master/fs/fs_delegate.h"

@@ -1,8 +1,6 @@
 /* Persists the contents of a renamed directory (alluxio.user.file.persist.on.rename). */
 #include "master/fs/fs_service.h"
 
-#include <string.h>
-
 #include "master/metastore/id_stack.h"
 
 #define PAGE 256u

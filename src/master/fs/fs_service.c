@@ -6,7 +6,6 @@
 #include "alluxd/jobs.pb-c.h"
 #include "alluxd/posix.pb-c.h"
 #include "alluxio/job_master.pb-c.h"
-#include "common/base/messages.h"
 #include "master/namespace/memory_read.h"
 #include "master/persist/unpersisted.h"
 

@@ -3,10 +3,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/assert.h"
-#include "common/base/log.h"
 #include "common/base/messages.h"
 #include "common/metrics/metrics.h"
 #include "master/jobs/load_internal.h"

@@ -1,7 +1,6 @@
 #include "master/jobs/load_run.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "alluxd/worker.pb-c.h"
 #include "common/base/cond.h"

@@ -3,8 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/base/assert.h"
-
 #define CHILDREN 64u /* read at a time; those after a subdirectory are read again */
 
 void load_walk_init(struct load_walk *walk, const char *root, const char *cursor,

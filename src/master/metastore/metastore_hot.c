@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/assert.h"
 #include "common/base/map.h"
 #include "master/metastore/metastore_arena.h"
 

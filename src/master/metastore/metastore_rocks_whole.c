@@ -4,19 +4,16 @@
  * close_store() first waits for the readers of frozen views. */
 #include <dirent.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/crc32c.h"
 #include "common/base/disk_reserve.h"
 #include "common/base/io.h"
-#include "common/base/log.h"
 #include "common/base/rocksdb_error.h"
 #include "master/metastore/metastore_rocks_internal.h"
 

@@ -15,7 +15,6 @@
 
 #include "common/base/assert.h"
 #include "common/base/log.h"
-#include "master/metastore/metastore_arena.h"
 #include "master/metastore/metastore_record.h"
 #include "master/metastore/metastore_rocks.h"
 #include "master/namespace/namespace_internal.h"

@@ -12,8 +12,6 @@
 #include "common/base/ids.h"
 #include "common/base/limits.h"
 #include "common/base/list.h"
-#include "common/base/log.h"
-#include "common/base/messages.h"
 #include "master/access/conf_updates.h"
 #include "master/namespace/memory_read.h"
 #include "master/services/services.h"

@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "alluxd/jobs.pb-c.h"
-#include "common/base/messages.h"
 #include "master/fs/fs_service.h"
 #include "master/jobs/load_report.h"
 #include "master/namespace/memory_read.h"

@@ -7,7 +7,6 @@
 
 #include "alluxio/journal_master.pb-c.h"
 #include "common/base/log.h"
-#include "common/base/messages.h"
 #include "common/base/random.h"
 #include "master/services/services.h"
 #include "master/upkeep/call_job.h"

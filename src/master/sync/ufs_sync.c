@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "common/base/assert.h"
-#include "common/base/log.h"
 #include "common/base/path.h"
 
 #define NOTIFIED_MS 2000 /* all client caches have seen a mark by then */

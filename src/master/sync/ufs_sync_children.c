@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "common/base/log.h"
-#include "common/base/messages.h"
 #include "common/base/path.h"
 #include "master/namespace/memory_read.h"
 

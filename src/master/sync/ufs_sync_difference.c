@@ -1,6 +1,5 @@
 #include "master/sync/ufs_sync_run.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/array.h"

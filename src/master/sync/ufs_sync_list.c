@@ -1,11 +1,9 @@
 /* UFS directory listings. */
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/array.h"
 #include "common/base/log.h"
-#include "common/base/path.h"
 #include "master/sync/ufs_sync_run.h"
 
 /* Reuse the previous entry's string if equal: siblings mostly have the same owner. */

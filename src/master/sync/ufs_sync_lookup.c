@@ -1,11 +1,9 @@
 #include "master/sync/ufs_sync_run.h"
 
 #include <string.h>
-#include <time.h>
 
 #include "common/base/path.h"
 #include "master/namespace/memory_read.h"
-#include "master/session/delegations.h"
 
 enum alx_code sync_no_memory(struct sync_run *run)
 {

@@ -7,11 +7,7 @@
 #include <string.h>
 
 #include "common/base/array.h"
-#include "common/base/log.h"
-#include "common/base/messages.h"
 #include "common/base/path.h"
-#include "master/namespace/memory_read.h"
-#include "master/ufs/fingerprint.h"
 
 #define PAGE 256u /* inodes read per lock hold */
 #define ATTEMPTS_MAX 5u

@@ -4,7 +4,6 @@
  * this itself if it is the only master, or if no standby can and the request allows it. */
 #include "master/upkeep/backup.h"
 
-#include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdio.h>

@@ -12,7 +12,6 @@
 
 #include "common/base/log.h"
 #include "common/base/path.h"
-#include "common/metrics/metrics.h"
 #include "master/metastore/id_stack.h"
 #include "master/namespace/memory_read.h"
 #include "master/parts.h"

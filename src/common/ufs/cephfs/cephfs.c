@@ -4,7 +4,6 @@
  *
  * If the cluster is unreachable or hangs, the operation times out (cephfs_operation.c) and the next
  * one reconnects. */
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

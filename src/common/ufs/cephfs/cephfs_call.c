@@ -1,6 +1,5 @@
 #include "common/ufs/cephfs/cephfs_call.h"
 
-#include "common/base/assert.h"
 #include "common/base/cond.h"
 
 #define THREADS_MAX 4096u /* one per waiting caller and per abandoned call */

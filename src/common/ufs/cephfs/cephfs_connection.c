@@ -5,7 +5,6 @@
  * distinguishes them, so the log is captured in a memfd. */
 #include "common/ufs/cephfs/cephfs_connection.h"
 
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

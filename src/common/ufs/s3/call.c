@@ -8,7 +8,6 @@
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
-#include "common/base/times.h"
 #include "common/http/text.h"
 #include "common/ufs/s3/s3_internal.h"
 

@@ -4,7 +4,6 @@
  * minute. */
 #include "common/ufs/s3/credentials.h"
 
-#include <inttypes.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>

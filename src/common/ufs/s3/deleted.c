@@ -1,8 +1,6 @@
 /* In a versioned bucket, MinIO keeps listing directories whose objects were all deleted. Each
  * listed directory is therefore probed for its first key. */
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/clock.h"
 #include "common/http/text.h"

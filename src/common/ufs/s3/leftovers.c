@@ -1,8 +1,5 @@
 /* Aborts a mount's multipart uploads that exceed the configured age. Killed writers leave such
  * uploads behind; they are invisible but still billed. */
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/clock.h"

@@ -2,7 +2,6 @@
  * send If-Match, and each reply's version is checked too, because some servers ignore that header.
  *
  * A reply with a whole object is verified against its checksum and fetched again on a mismatch. */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,13 +1,11 @@
 /* Multipart uploads. Parts are sent concurrently, and the object appears on completion. Completing
  * needs only the upload's saved state, so another process can do it. */
 #include <ctype.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/array.h"
-#include "common/base/assert.h"
 #include "common/base/times.h"
 #include "common/http/text.h"
 #include "common/ufs/s3/s3_internal.h"
