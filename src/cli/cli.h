@@ -145,7 +145,7 @@ bool cli_parse_bandwidth(const char *text, uint64_t *out_bytes);
 /* Call @each for the path, or for every path that matches a pattern with '*', sorted by name.
  * Continue after failures and return the last failure's code. */
 int cli_for_paths(struct cli *cli, const char *pattern, cli_path_fn each, void *context);
-/* The same for the arguments from optind on, of which there must be one to @max (-1: any number). */
+/* The same for each argument from optind on. There must be 1 to @max of them (-1: no limit). */
 int cli_for_arguments(struct cli *cli, int argc, char **argv, int max, cli_path_fn each,
                       void *context);
 /* Run a command that has one pattern and no options: call its @each with a NULL context. */

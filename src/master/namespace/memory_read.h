@@ -42,8 +42,8 @@ bool memory_read_retry(struct memory_read *read);
 /* namespace_get() as a memory-only read. Use only the numbers and flags of @out: its pointers are
  * stale. Sets the namespace_watch() flag if the read fails. */
 bool memory_read_inode(struct namespace *ns, uint64_t id, struct inode_view *out);
-/* The same, but reset @arena and return the inode's optional attributes in it. Returns NULL if there
- * is no such inode, or if out of memory. */
+/* The same, but reset @arena and return the inode's optional attributes in it. Returns NULL if
+ * there is no such inode, or if out of memory. */
 const Alluxd__Journal__OptionalAttrs *
 memory_read_attrs(struct namespace *ns, uint64_t id, struct arena *arena, struct inode_view *out);
 
