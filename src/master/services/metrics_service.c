@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "alluxio/metric_master.pb-c.h"
+#include "common/base/messages.h"
 #include "common/metrics/metrics.h"
 #include "master/services/services.h"
 #include "master/upkeep/call_job.h"
