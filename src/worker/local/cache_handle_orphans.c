@@ -28,6 +28,7 @@
 #include "common/base/fingerprint.h"
 #include "common/base/io.h"
 #include "common/base/log.h"
+#include "common/base/path.h"
 #include "common/base/random.h"
 #include "common/base/times.h"
 #include "worker/local/cache_handle_internal.h"
@@ -38,7 +39,6 @@
 #define HEARD_PAUSE_MS 500
 #define SILENT_TIMES 2u    /* one that is merely slow is heard again */
 #define HELD_MAX_MS 30000u /* who has not come back by then is looked after again later */
-#define REPLY_BYTES (4u << 20)
 #define TRY_MAX_MS 300000u /* others change the file all the time */
 #define TRY_PAUSE_MS 100
 #define TRY_DOUBLINGS_MAX 3u
@@ -244,24 +244,24 @@ static enum alx_code commit(struct orphan *orphan, struct cache_file **out_file,
 
 /* --- Others have appended to the file --- */
 
-static enum alx_code find_newest(const struct orphan *orphan, struct arena *arena,
+static enum alx_code find_newest(const struct orphan *orphan, struct arena **out_arena,
                                  const Alluxio__Grpc__File__FileInfo **out_info,
                                  struct alx_error *err)
 {
     Alluxio__Grpc__File__GetStatusPRequest request = ALLUXIO__GRPC__FILE__GET_STATUS_PREQUEST__INIT;
     const Alluxio__Grpc__File__FileInfo *info;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__File__GetStatusPResponse *reply;
     enum alx_code code;
 
     request.path = orphan->left->path;
     code = master_client_call(orphan->server->worker->master,
                               "/alluxio.grpc.file.FileSystemMasterClientService/GetStatus",
                               &request.base, &alluxio__grpc__file__get_status_presponse__descriptor,
-                              arena, &reply, err);
+                              out_arena, &reply, err);
     if (code != ALX_OK) {
         return code;
     }
-    info = ((const Alluxio__Grpc__File__GetStatusPResponse *)reply)->fileinfo;
+    info = reply->fileinfo;
     if (info == NULL || info->displacedid != (int64_t)orphan->facts.file_id) {
         return alx_fail(err, ALX_NOT_FOUND, "%s was replaced or rewritten", orphan->left->path);
     }
@@ -271,34 +271,30 @@ static enum alx_code find_newest(const struct orphan *orphan, struct arena *aren
 }
 
 /* Else those who append all the time would always be faster. */
-static void acquire_path_lock(const struct orphan *orphan, int64_t requester, struct arena *arena)
+static void acquire_path_lock(const struct orphan *orphan, int64_t requester)
 {
     Alluxd__Posix__TakeTurnPRequest request = ALLUXD__POSIX__TAKE_TURN_PREQUEST__INIT;
-    Alluxio__Grpc__File__FsOpPId operation = ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;
+    Alluxio__Grpc__File__FsOpPId operation = master_client_operation_id();
     struct alx_error ignored; /* then it is tried without one */
-    ProtobufCMessage *reply;
 
-    operation.has_mostsignificantbits = operation.has_leastsignificantbits = true;
     operation.mostsignificantbits = requester;
-    random_fill(&operation.leastsignificantbits, sizeof(operation.leastsignificantbits));
     request.path = orphan->left->path;
     request.operation_id = &operation;
     request.has_ms = true;
     request.ms = PATH_LOCK_MS;
-    (void)!master_client_call(orphan->server->worker->master, "/alluxd.posix.PosixService/TakeTurn",
-                              &request.base, &alluxd__posix__take_turn_presponse__descriptor, arena,
-                              &reply, &ignored);
+    (void)!master_client_send(orphan->server->worker->master, "/alluxd.posix.PosixService/TakeTurn",
+                              &request.base, &ignored);
 }
 
 /* @operation is the same each time: the answer to one that went well may have been lost. */
 static enum alx_code prepend_once(const struct orphan *orphan, const struct copy_front *front,
-                                  int64_t requester, int64_t operation, struct arena *arena,
+                                  int64_t requester, int64_t operation, struct arena **out_arena,
                                   struct alx_error *err)
 {
     Alluxd__Worker__CopyRequest request = ALLUXD__WORKER__COPY_REQUEST__INIT;
     Alluxd__Worker__Piece piece = ALLUXD__WORKER__PIECE__INIT;
     const Alluxio__Grpc__File__FileInfo *info = NULL;
-    enum alx_code code = find_newest(orphan, arena, &info, err);
+    enum alx_code code = find_newest(orphan, out_arena, &info, err);
 
     if (code != ALX_OK) {
         return code;
@@ -322,7 +318,7 @@ static enum alx_code prepend_once(const struct orphan *orphan, const struct copy
     request.operation = operation;
     code = copy_behind(orphan->server->worker, front, &request, err);
     if (code == ALX_ABORTED) {
-        acquire_path_lock(orphan, requester, arena);
+        acquire_path_lock(orphan, requester);
     }
     return code;
 }
@@ -369,10 +365,9 @@ static enum alx_code prepend_orphan(const struct orphan *orphan, int fd, struct 
     random_fill(&requester, sizeof(requester));
     random_fill(&operation, sizeof(operation));
     do {
-        struct arena *arena = arena_new(REPLY_BYTES);
+        struct arena *arena;
 
-        code = arena == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
-                             : prepend_once(orphan, &front, requester, operation, arena, err);
+        code = prepend_once(orphan, &front, requester, operation, &arena, err);
         arena_free(arena);
         if (code == ALX_ABORTED && clock_mono_ms(clock_real()) < end_ms) { /* others were faster */
             code = ALX_UNAVAILABLE;
@@ -419,21 +414,8 @@ static enum alx_code read_old(const struct orphan *orphan, struct alx_error *err
     content.facts = (struct file_facts){.file_id = info.file_id,
                                         .length_bytes = info.length_bytes,
                                         .block_size_bytes = info.block_size_bytes};
-    if (info.persisted) {
-        content.source =
-            fetch_source_new(worker->fetcher, info.mount_id, info.ufs_path, info.content_hash);
-        code = content.source == NULL
-                   ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
-                   : store_obtain(worker->store, &content.facts, &content.file, err);
-    } else {
-        content.file = store_get(worker->store, info.file_id);
-    }
-    if (code == ALX_OK) {
-        code = content_read(worker, &content, err);
-    }
-    store_put(content.file);
-    fetch_source_unref(content.source);
-    return code;
+    return content_read_file(worker, content, info.persisted ? info.ufs_path : NULL, info.mount_id,
+                             info.content_hash, err);
 }
 
 /* What was appended to it lies behind a hole. */
@@ -468,13 +450,14 @@ static enum alx_code fill_hole(const struct orphan *orphan, struct alx_error *er
                : code;
 }
 
-/* By now. */
-static enum alx_code find_path(const struct orphan *orphan, uint64_t file_id, struct arena *arena,
-                               char **out_path, struct alx_error *err)
+/* Get the current path of a file. */
+static enum alx_code find_path(const struct orphan *orphan, uint64_t file_id,
+                               char out_path[PATH_BUFFER_BYTES], struct alx_error *err)
 {
     Alluxio__Grpc__File__GetFilePathPRequest request =
         ALLUXIO__GRPC__FILE__GET_FILE_PATH_PREQUEST__INIT;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__File__GetFilePathPResponse *reply;
+    struct arena *arena;
     enum alx_code code;
 
     request.has_fileid = true;
@@ -482,26 +465,29 @@ static enum alx_code find_path(const struct orphan *orphan, uint64_t file_id, st
     code = master_client_call(
         orphan->server->worker->master,
         "/alluxio.grpc.file.FileSystemMasterClientService/GetFilePath", &request.base,
-        &alluxio__grpc__file__get_file_path_presponse__descriptor, arena, &reply, err);
-    if (code != ALX_OK) {
-        return code;
+        &alluxio__grpc__file__get_file_path_presponse__descriptor, &arena, &reply, err);
+    if (code == ALX_OK) {
+        code = reply->path != NULL ? path_normalize(reply->path, out_path, err)
+                                   : alx_fail(err, ALX_NOT_FOUND, "a file without a path");
     }
-    *out_path = ((const Alluxio__Grpc__File__GetFilePathPResponse *)reply)->path;
-    return *out_path != NULL ? ALX_OK : alx_fail(err, ALX_NOT_FOUND, "a file without a path");
+    arena_free(arena);
+    return code;
 }
 
 static enum alx_code put_in_place_once(const struct orphan *orphan,
-                                       Alluxio__Grpc__File__FsOpPId *operation, struct arena *arena,
+                                       Alluxio__Grpc__File__FsOpPId *operation,
                                        struct alx_error *err)
 {
     uint64_t replaced_id = orphan->left->kept.replaced_id;
     Alluxd__Posix__RenameReplacePRequest request = ALLUXD__POSIX__RENAME_REPLACE_PREQUEST__INIT;
-    ProtobufCMessage *reply;
-    enum alx_code code = find_path(orphan, orphan->facts.file_id, arena, &request.path, err);
+    char from[PATH_BUFFER_BYTES], to[PATH_BUFFER_BYTES];
+    enum alx_code code = find_path(orphan, orphan->facts.file_id, from, err);
 
+    request.path = from;
     request.dst_path = orphan->left->path;
     if (code == ALX_OK && request.dst_path[0] == '\0') { /* only an earlier worker knew it */
-        code = find_path(orphan, replaced_id, arena, &request.dst_path, err);
+        request.dst_path = to;
+        code = find_path(orphan, replaced_id, to, err);
     }
     if (code != ALX_OK || strcmp(request.path, request.dst_path) == 0) {
         return code; /* the client has done it */
@@ -509,27 +495,19 @@ static enum alx_code put_in_place_once(const struct orphan *orphan,
     request.operation_id = operation;
     request.has_existing_id = true;
     request.existing_id = (int64_t)replaced_id;
-    return master_client_call(
-        orphan->server->worker->master, "/alluxd.posix.PosixService/RenameReplace", &request.base,
-        &alluxd__posix__rename_replace_presponse__descriptor, arena, &reply, err);
+    return master_client_send(orphan->server->worker->master,
+                              "/alluxd.posix.PosixService/RenameReplace", &request.base, err);
 }
 
 /* ABORTED: others have changed or removed that file, and the content stays beside it. */
 static enum alx_code put_in_place(const struct orphan *orphan, struct alx_error *err)
 {
-    Alluxio__Grpc__File__FsOpPId operation = ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;
+    Alluxio__Grpc__File__FsOpPId operation = master_client_operation_id();
     unsigned retries = 0;
     enum alx_code code;
 
-    operation.has_mostsignificantbits = operation.has_leastsignificantbits = true;
-    random_fill(&operation.mostsignificantbits, sizeof(operation.mostsignificantbits));
-    random_fill(&operation.leastsignificantbits, sizeof(operation.leastsignificantbits));
     do {
-        struct arena *arena = arena_new(REPLY_BYTES);
-
-        code = arena == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
-                             : put_in_place_once(orphan, &operation, arena, err);
-        arena_free(arena);
+        code = put_in_place_once(orphan, &operation, err);
     } while (back_off_and_retry(orphan, code, &retries));
     return code;
 }
@@ -573,7 +551,9 @@ static enum alx_code stat_orphan(struct orphan *orphan, int *out_fd, struct stat
 static enum alx_code complete_itself(struct orphan *orphan, const struct stat *written,
                                      struct alx_error *err)
 {
+    Alluxio__Grpc__File__FsOpPId operation = master_client_operation_id();
     struct orphan_file left = {
+        .operation = &operation,
         .file_id = orphan->facts.file_id,
         .length_bytes = orphan->facts.length_bytes,
         .modification_ms = times_to_ms(times_from_timespec(&written->st_mtim)),
@@ -592,7 +572,6 @@ static enum alx_code complete_itself(struct orphan *orphan, const struct stat *w
         return code;
     }
     left.dir = orphan->file == NULL ? NULL : cache_file_facts(orphan->file).dir;
-    random_fill(left.operation, sizeof(left.operation));
     do {
         code = master_client_complete_orphan(orphan->server->worker->master, &left, err);
     } while (back_off_and_retry(orphan, code, &retries));
@@ -605,19 +584,12 @@ static enum alx_code restore_ufs_version(const struct orphan *orphan, struct alx
 {
     const struct worker *worker = orphan->server->worker;
     Alluxd__Posix__RestoreFilePRequest request = ALLUXD__POSIX__RESTORE_FILE_PREQUEST__INIT;
-    struct arena *arena = arena_new(REPLY_BYTES);
-    ProtobufCMessage *reply;
     enum alx_code code;
 
-    if (arena == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    }
     request.has_file_id = request.has_if_unsynced = request.if_unsynced = true;
     request.file_id = (int64_t)orphan->facts.file_id;
-    code =
-        master_client_call(worker->master, "/alluxd.posix.PosixService/RestoreFile", &request.base,
-                           &alluxd__posix__restore_file_presponse__descriptor, arena, &reply, err);
-    arena_free(arena);
+    code = master_client_send(worker->master, "/alluxd.posix.PosixService/RestoreFile",
+                              &request.base, err);
     return code == ALX_FAILED_PRECONDITION ? ALX_NOT_FOUND : code;
 }
 

@@ -22,12 +22,12 @@
 #include "common/base/log.h"
 #include "common/base/map.h"
 #include "common/base/messages.h"
+#include "common/base/random.h"
 #include "common/rpc/client/known_masters.h"
 #include "common/rpc/client/master_link.h"
 
 #define BEATS_MISSED 4
 #define CALL_MS 30000u
-#define REPLY_MAX_BYTES (8u << 20)
 /* TTL of cached file information. The identity of the UFS file is checked on every open
  * regardless. */
 #define INFO_MS 10000u
@@ -208,7 +208,7 @@ static bool is_stopping(void)
     return atomic_load(&calling->stopping);
 }
 
-enum alx_code master_client_call(struct master_client *client, const char *path,
+static enum alx_code call_leader(struct master_client *client, const char *path,
                                  const ProtobufCMessage *request,
                                  const ProtobufCMessageDescriptor *reply_type, struct arena *arena,
                                  ProtobufCMessage **out_reply, struct alx_error *err)
@@ -228,6 +228,42 @@ enum alx_code master_client_call(struct master_client *client, const char *path,
                                  out_reply, err)
                : master_call(client->link, &deadline, path, request, reply_type, arena, out_reply,
                              err);
+}
+
+enum alx_code master_client_call(struct master_client *client, const char *path,
+                                 const ProtobufCMessage *request,
+                                 const ProtobufCMessageDescriptor *reply_type,
+                                 struct arena **out_arena, void *out_reply, struct alx_error *err)
+{
+    struct arena *arena = arena_new(LIMIT_MESSAGE_BYTES);
+    ProtobufCMessage *reply = NULL;
+    enum alx_code code = arena == NULL
+                             ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "%s: out of memory", path)
+                             : call_leader(client, path, request, reply_type, arena, &reply, err);
+
+    if (code != ALX_OK) {
+        arena_free(arena);
+        arena = NULL;
+    }
+    *out_arena = arena;
+    memcpy(out_reply, &reply, sizeof(reply));
+    return code;
+}
+
+enum alx_code master_client_send(struct master_client *client, const char *path,
+                                 const ProtobufCMessage *request, struct alx_error *err)
+{
+    return call_leader(client, path, request, NULL, NULL, NULL, err);
+}
+
+Alluxio__Grpc__File__FsOpPId master_client_operation_id(void)
+{
+    Alluxio__Grpc__File__FsOpPId id = ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;
+
+    id.has_mostsignificantbits = id.has_leastsignificantbits = true;
+    random_fill(&id.mostsignificantbits, sizeof(id.mostsignificantbits));
+    random_fill(&id.leastsignificantbits, sizeof(id.leastsignificantbits));
+    return id;
 }
 
 /* --- Files --- */
@@ -301,19 +337,15 @@ static enum alx_code fetch_info(struct master_client *client, const char *path,
                                 const ProtobufCMessage *request, uint64_t file_id,
                                 struct file_info *out, struct alx_error *err)
 {
-    struct arena *arena = arena_new(REPLY_MAX_BYTES);
-    ProtobufCMessage *reply = NULL;
+    struct arena *arena;
+    const Alluxio__Grpc__File__GetFileInfoPResponse *reply;
     enum alx_code code;
 
-    if (arena == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "GetFileInfo: out of memory");
-    }
     code = master_client_call(client, path, request,
-                              &alluxio__grpc__file__get_file_info_presponse__descriptor, arena,
+                              &alluxio__grpc__file__get_file_info_presponse__descriptor, &arena,
                               &reply, err);
     if (code == ALX_OK) {
-        code = parse_info(((Alluxio__Grpc__File__GetFileInfoPResponse *)reply)->fileinfo, file_id,
-                          out, err);
+        code = parse_info(reply->fileinfo, file_id, out, err);
     }
     if (code == ALX_OK && out->completed) {
         cache_info(client, out);
@@ -492,23 +524,15 @@ enum alx_code master_client_check_superuser(struct master_client *client, const 
                                             const char *command, struct alx_error *err)
 {
     Alluxd__Master__CheckSuperuserRequest request = ALLUXD__MASTER__CHECK_SUPERUSER_REQUEST__INIT;
-    ProtobufCMessage *reply;
-    struct arena *arena;
     enum alx_code code;
 
     if (master_client_knows_superuser(client, user)) {
         return ALX_OK;
     }
-    arena = arena_new(REPLY_MAX_BYTES);
-    if (arena == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "CheckSuperuser: out of memory");
-    }
     request.user = (char *)(uintptr_t)user;
     request.command = (char *)(uintptr_t)command;
-    code =
-        master_client_call(client, "/alluxd.master.MasterControl/CheckSuperuser", &request.base,
-                           &alluxd__master__check_superuser_reply__descriptor, arena, &reply, err);
-    arena_free(arena);
+    code = master_client_send(client, "/alluxd.master.MasterControl/CheckSuperuser", &request.base,
+                              err);
     if (code == ALX_OK) {
         cache_confirmation(client, client->superusers, user);
     }
@@ -538,7 +562,7 @@ enum alx_code master_client_check_worker(struct master_client *client, const cha
     Alluxio__Grpc__Block__GetWorkerInfoListPOptions request =
         ALLUXIO__GRPC__BLOCK__GET_WORKER_INFO_LIST_POPTIONS__INIT;
     char name[sizeof(client->workers[0].name)];
-    ProtobufCMessage *reply = NULL;
+    const Alluxio__Grpc__Block__GetWorkerInfoListPResponse *reply;
     struct arena *arena;
     enum alx_code code;
 
@@ -546,14 +570,10 @@ enum alx_code master_client_check_worker(struct master_client *client, const cha
     if (is_confirmed(client, client->workers, name)) {
         return ALX_OK;
     }
-    arena = arena_new(LIMIT_MESSAGE_BYTES);
-    if (arena == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "GetWorkerInfoList: out of memory");
-    }
     code = master_client_call(
         client, "/alluxio.grpc.block.BlockMasterClientService/GetWorkerInfoList", &request.base,
-        &alluxio__grpc__block__get_worker_info_list_presponse__descriptor, arena, &reply, err);
-    if (code == ALX_OK && !is_listed((const void *)reply, host, port)) {
+        &alluxio__grpc__block__get_worker_info_list_presponse__descriptor, &arena, &reply, err);
+    if (code == ALX_OK && !is_listed(reply, host, port)) {
         code = alx_fail(err, ALX_PERMISSION_DENIED, "%s is not a registered worker", name);
     }
     arena_free(arena);
@@ -615,21 +635,17 @@ enum alx_code master_client_lookup_mount(void *context, int64_t mount_id, struct
     struct master_client *client = context;
     Alluxio__Grpc__File__GetUfsInfoPRequest request =
         ALLUXIO__GRPC__FILE__GET_UFS_INFO_PREQUEST__INIT;
-    struct arena *arena = arena_new(REPLY_MAX_BYTES);
-    ProtobufCMessage *reply = NULL;
+    struct arena *arena;
+    const Alluxio__Grpc__File__GetUfsInfoPResponse *reply;
     enum alx_code code;
 
-    if (arena == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "GetUfsInfo: out of memory");
-    }
     request.has_mountid = true;
     request.mountid = mount_id;
     code = master_client_call(
         client, "/alluxio.grpc.file.FileSystemMasterWorkerService/GetUfsInfo", &request.base,
-        &alluxio__grpc__file__get_ufs_info_presponse__descriptor, arena, &reply, err);
+        &alluxio__grpc__file__get_ufs_info_presponse__descriptor, &arena, &reply, err);
     if (code == ALX_OK) {
-        code = copy_mount(((Alluxio__Grpc__File__GetUfsInfoPResponse *)reply)->ufsinfo, mount_id,
-                          out, err);
+        code = copy_mount(reply->ufsinfo, mount_id, out, err);
     }
     arena_free(arena);
     return code;
@@ -640,24 +656,18 @@ enum alx_code master_client_lookup_mount(void *context, int64_t mount_id, struct
 /* Call with retries. Commits are idempotent at the master. */
 static enum alx_code call_with_retries(struct master_client *client, const char *path,
                                        const ProtobufCMessage *request, int64_t *worker_id,
-                                       const ProtobufCMessageDescriptor *reply_type,
                                        struct alx_error *err)
 {
-    struct arena *arena = arena_new(REPLY_MAX_BYTES);
     struct timespec pause = {.tv_nsec = 50 * 1000 * 1000};
     uint64_t end_ms = 0;
-    ProtobufCMessage *reply = NULL;
-    enum alx_code code = ALX_UNAVAILABLE;
+    enum alx_code code;
 
-    if (arena == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "%s: out of memory", path);
-    }
     for (;;) {
         if (worker_id != NULL) {
             /* a new worker may have got its id meanwhile */
             *worker_id = master_client_worker_id(client);
         }
-        code = master_client_call(client, path, request, reply_type, arena, &reply, err);
+        code = master_client_send(client, path, request, err);
         if (end_ms == 0) {
             end_ms = clock_mono_ms(clock_real()) + COMMIT_MS;
         }
@@ -669,7 +679,6 @@ static enum alx_code call_with_retries(struct master_client *client, const char 
         (void)nanosleep(&pause, NULL); /* an early wakeup is harmless */
         pause.tv_nsec = pause.tv_nsec < 400 * 1000 * 1000 ? pause.tv_nsec * 2 : pause.tv_nsec;
     }
-    arena_free(arena);
     return code;
 }
 
@@ -690,8 +699,7 @@ enum alx_code master_client_commit_block(struct master_client *client,
     request.length = (int64_t)commit->length_bytes;
     request.mediumtype = (char *)(uintptr_t)commit->dir->medium;
     code = call_with_retries(client, "/alluxio.grpc.block.BlockMasterWorkerService/CommitBlock",
-                             &request.base, &request.workerid,
-                             &alluxio__grpc__block__commit_block_presponse__descriptor, err);
+                             &request.base, &request.workerid, err);
     return code == ALX_OK ? code : alx_wrap(err, "committing block %" PRIu64, commit->block_id);
 }
 
@@ -705,9 +713,9 @@ enum alx_code master_client_commit_in_ufs(struct master_client *client, uint64_t
     request.blockid = (int64_t)block_id;
     request.has_length = true;
     request.length = (int64_t)length_bytes;
-    return call_with_retries(
-        client, "/alluxio.grpc.block.BlockMasterWorkerService/CommitBlockInUfs", &request.base,
-        NULL, &alluxio__grpc__block__commit_block_in_ufs_presponse__descriptor, err);
+    return call_with_retries(client,
+                             "/alluxio.grpc.block.BlockMasterWorkerService/CommitBlockInUfs",
+                             &request.base, NULL, err);
 }
 
 enum alx_code master_client_place_file(struct master_client *client,
@@ -726,19 +734,15 @@ enum alx_code master_client_place_file(struct master_client *client,
     request.has_complete = true;
     request.complete = file->complete;
     return call_with_retries(client, "/alluxd.posix.PosixService/PlaceFile", &request.base, NULL,
-                             &alluxd__posix__place_file_presponse__descriptor, err);
+                             err);
 }
 
 enum alx_code master_client_complete_orphan(struct master_client *client,
                                             const struct orphan_file *file, struct alx_error *err)
 {
     Alluxd__Posix__CommitFilePRequest request = ALLUXD__POSIX__COMMIT_FILE_PREQUEST__INIT;
-    Alluxio__Grpc__File__FsOpPId operation = ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;
 
-    operation.has_mostsignificantbits = operation.has_leastsignificantbits = true;
-    operation.mostsignificantbits = file->operation[0];
-    operation.leastsignificantbits = file->operation[1];
-    request.operation_id = &operation;
+    request.operation_id = file->operation;
     request.has_file_id = request.has_length = request.has_modification_time_ms = true;
     request.file_id = (int64_t)file->file_id;
     request.length = (int64_t)file->length_bytes;
@@ -755,27 +759,24 @@ enum alx_code master_client_complete_orphan(struct master_client *client,
     request.persist_wait_ms = file->persist_wait_ms;
     request.unsent = file->unsent;
     return call_with_retries(client, "/alluxd.posix.PosixService/CommitFile", &request.base, NULL,
-                             &alluxd__posix__commit_file_presponse__descriptor, err);
+                             err);
 }
 
 enum alx_code master_client_find_client(struct master_client *client, int64_t client_id,
                                         bool *out_heard, struct alx_error *err)
 {
     Alluxd__Posix__FindClientPRequest request = ALLUXD__POSIX__FIND_CLIENT_PREQUEST__INIT;
-    struct arena *arena = arena_new(REPLY_MAX_BYTES);
-    ProtobufCMessage *reply = NULL;
+    struct arena *arena;
+    const Alluxd__Posix__FindClientPResponse *reply;
     enum alx_code code;
 
-    if (arena == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "FindClient: out of memory");
-    }
     request.has_client_id = true;
     request.client_id = client_id;
     code =
         master_client_call(client, "/alluxd.posix.PosixService/FindClient", &request.base,
-                           &alluxd__posix__find_client_presponse__descriptor, arena, &reply, err);
+                           &alluxd__posix__find_client_presponse__descriptor, &arena, &reply, err);
     if (code == ALX_OK) {
-        *out_heard = ((const Alluxd__Posix__FindClientPResponse *)reply)->watches;
+        *out_heard = reply->watches;
     }
     arena_free(arena);
     return code;

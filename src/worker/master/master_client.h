@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "alluxio/common.pb-c.h"
+#include "alluxio/file_system_master.pb-c.h"
 #include "common/conf/masters.h"
 #include "common/rpc/client/client.h"
 #include "common/ufs/ufs.h"
@@ -46,12 +47,20 @@ void master_client_heard(struct master_client *client);
 void master_client_set_worker_id(struct master_client *client, int64_t worker_id);
 int64_t master_client_worker_id(struct master_client *client);
 
-/* Call the leader. With several masters, wait for an election. UNAVAILABLE: there is no leader. */
+/* Call the leader. With several masters, wait for an election. UNAVAILABLE: there is no leader.
+ * @out_reply is the address of a pointer to @reply_type. The caller frees *out_arena (NULL on
+ * failure), which holds the reply. */
 ALX_MUST_USE enum alx_code master_client_call(struct master_client *client, const char *path,
                                               const ProtobufCMessage *request,
                                               const ProtobufCMessageDescriptor *reply_type,
-                                              struct arena *arena, ProtobufCMessage **out_reply,
+                                              struct arena **out_arena, void *out_reply,
                                               struct alx_error *err);
+/* Likewise, but discard the reply. */
+ALX_MUST_USE enum alx_code master_client_send(struct master_client *client, const char *path,
+                                              const ProtobufCMessage *request,
+                                              struct alx_error *err);
+/* Return a random operation id, which makes the retries of a change idempotent. */
+Alluxio__Grpc__File__FsOpPId master_client_operation_id(void);
 
 struct file_info {
     uint64_t file_id;
@@ -138,11 +147,11 @@ struct orphan_file {
     uint64_t file_id;
     uint64_t length_bytes;
     int64_t modification_ms;
-    const struct tier_dir *dir; /* NULL if the file is empty */
-    bool persists;              /* persist it to the UFS */
-    int64_t persist_wait_ms;    /* delay before persisting */
-    bool unsent;                /* it should have reached the UFS before completion */
-    int64_t operation[2];       /* random id, constant across retries */
+    const struct tier_dir *dir;              /* NULL if the file is empty */
+    bool persists;                           /* persist it to the UFS */
+    int64_t persist_wait_ms;                 /* delay before persisting */
+    bool unsent;                             /* it should have reached the UFS before completion */
+    Alluxio__Grpc__File__FsOpPId *operation; /* the same in each retry */
 };
 /* Complete an orphaned file. NOT_FOUND, ALREADY_EXISTS: it was replaced or is already complete. */
 ALX_MUST_USE enum alx_code master_client_complete_orphan(struct master_client *client,

@@ -232,14 +232,11 @@ static void persist_file_unary(void *service, struct rpc_call *call, struct rpc_
     }
 }
 
-static void beat_now_unary(void *service, struct rpc_call *call, struct rpc_bytes message)
+static enum alx_code serve_beat_now(struct unary_call *unary, struct alx_error *err)
 {
-    struct worker *worker = service;
-    Alluxd__Worker__BeatNowResponse reply = ALLUXD__WORKER__BEAT_NOW_RESPONSE__INIT;
-
-    (void)message; /* has no fields */
-    heartbeat_hurry(atomic_load(&worker->heartbeat));
-    rpc_call_reply(call, &reply.base);
+    (void)err;
+    heartbeat_hurry(atomic_load(&unary->worker->heartbeat));
+    return ALX_OK;
 }
 
 const struct rpc_method worker_control_methods[] = {
@@ -248,21 +245,21 @@ const struct rpc_method worker_control_methods[] = {
      .on_unary = persist_file_unary},
     {.path = "/alluxd.worker.WorkerControl/ReadSoFar",
      .caller = RPC_CALLER_USER,
-     .on_unary = read_incomplete_unary},
+     UNARY(alluxd__worker__read_so_far, UNARY_LOOKUP, serve_read_so_far)},
     {.path = "/alluxd.worker.WorkerControl/LoadPieces",
      .caller = RPC_CALLER_SERVER,
      .on_unary = load_pieces_unary},
     {.path = "/alluxd.worker.WorkerControl/Copy",
      .caller = RPC_CALLER_SERVER,
-     .on_unary = copy_unary},
+     UNARY(alluxd__worker__copy, UNARY_WRITE, serve_copy)},
     {.path = "/alluxd.worker.WorkerControl/TakeReplica",
      .caller = RPC_CALLER_SERVER,
-     .on_unary = take_replica_unary},
+     UNARY(alluxd__worker__take_replica, UNARY_CACHE, serve_take_replica)},
     {.path = "/alluxd.worker.WorkerControl/SetLeaving",
      .caller = RPC_CALLER_SERVER,
-     .on_unary = set_leaving_unary},
+     UNARY(alluxd__worker__set_leaving, UNARY_ON_LOOP, serve_set_leaving)},
     {.path = "/alluxd.worker.WorkerControl/BeatNow",
      .caller = RPC_CALLER_SERVER,
-     .on_unary = beat_now_unary},
+     UNARY(alluxd__worker__beat_now, UNARY_ON_LOOP, serve_beat_now)},
     {.path = NULL},
 };

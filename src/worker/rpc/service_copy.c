@@ -30,7 +30,6 @@
 
 #define FS(name) "/alluxio.grpc.file.FileSystemMasterClientService/" name
 #define POSIX(name) "/alluxd.posix.PosixService/" name
-#define REPLIES_BYTES (4u << 20)
 #define PERSIST_WAIT_MS 300 /* long enough for the rename */
 #define SPACE_WAIT_MS 200u  /* wait for the evictor, if write-through is possible */
 #define PAUSE_US 20000u     /* when the bandwidth is limited */
@@ -40,17 +39,13 @@ struct copy_call {
     struct rpc_call *call;          /* NULL for copy_behind() */
     const struct copy_front *front; /* set only for copy_behind() */
     const Alluxd__Worker__CopyRequest *request;
-    struct pool_job job;
     bool through;
     int fd; /* the staging file; with @through, @ufs is used instead */
     struct ufs_file ufs;
     uint64_t written_bytes;
-    uint64_t began_ms;              /* monotonic; when writing started */
-    struct arena *arena;            /* for the master's replies */
-    char hidden[PATH_BUFFER_BYTES]; /* the file's name until it is complete */
-    /* RequestExtension.user, encoded. */
-    uint8_t *user;
-    size_t user_bytes;
+    uint64_t began_ms;                 /* monotonic; when writing started */
+    char hidden[PATH_BUFFER_BYTES];    /* the file's name until it is complete */
+    ProtobufCMessageUnknownField user; /* RequestExtension.user; zeroed for copy_behind() */
 };
 
 static enum alx_code check_wanted(const struct copy_call *copy, struct alx_error *err)
@@ -69,21 +64,10 @@ static uint64_t length_of(const struct copy_call *copy)
 
 /* --- Calls to the master --- */
 
-/* Create an operation id, which makes retries idempotent. */
-static Alluxio__Grpc__File__FsOpPId new_operation(void)
-{
-    Alluxio__Grpc__File__FsOpPId id = ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;
-
-    id.has_mostsignificantbits = id.has_leastsignificantbits = true;
-    random_fill(&id.mostsignificantbits, sizeof(id.mostsignificantbits));
-    random_fill(&id.leastsignificantbits, sizeof(id.leastsignificantbits));
-    return id;
-}
-
 /* Return the id for the operation that names the copy. The master may supply it. */
 static Alluxio__Grpc__File__FsOpPId naming_operation(const struct copy_call *copy)
 {
-    Alluxio__Grpc__File__FsOpPId id = new_operation();
+    Alluxio__Grpc__File__FsOpPId id = master_client_operation_id();
 
     if (copy->request->has_operation) {
         id.mostsignificantbits = copy->request->job_id;
@@ -116,39 +100,36 @@ static Alluxio__Grpc__File__WritePType write_type(const struct copy_call *copy)
 static enum alx_code set_user(struct copy_call *copy, struct alx_error *err)
 {
     Alluxd__Posix__RequestExtension extension = ALLUXD__POSIX__REQUEST_EXTENSION__INIT;
+    uint8_t *packed;
     size_t bytes;
 
     extension.user = copy->request->owner;
     bytes = alluxd__posix__request_extension__get_packed_size(&extension);
-    copy->user = arena_alloc(rpc_call_arena(copy->call), bytes);
-    if (copy->user == NULL) {
+    packed = arena_alloc(rpc_call_arena(copy->call), bytes);
+    if (packed == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    copy->user_bytes = alluxd__posix__request_extension__pack(&extension, copy->user);
+    (void)alluxd__posix__request_extension__pack(&extension, packed);
+    copy->user =
+        (ProtobufCMessageUnknownField){REQUEST_USER_FIELD, PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED,
+                                       bytes - USER_TAG_BYTES, packed + USER_TAG_BYTES};
     return ALX_OK;
 }
 
-static enum alx_code call_master(struct copy_call *copy, const char *path,
-                                 ProtobufCMessage *request,
-                                 const ProtobufCMessageDescriptor *reply_type,
-                                 ProtobufCMessage **out_reply, struct alx_error *err)
+static ProtobufCMessage *as_owner(struct copy_call *copy, ProtobufCMessage *request)
 {
-    ProtobufCMessageUnknownField user = {
-        .tag = REQUEST_USER_FIELD,
-        .wire_type = PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED,
-    };
-
-    if (copy->user != NULL) {
-        user.len = copy->user_bytes - USER_TAG_BYTES;
-        user.data = copy->user + USER_TAG_BYTES;
-        request->n_unknown_fields = 1;
-        request->unknown_fields = &user;
-    }
-    return master_client_call(copy->worker->master, path, request, reply_type, copy->arena,
-                              out_reply, err);
+    request->n_unknown_fields = copy->user.data != NULL;
+    request->unknown_fields = &copy->user;
+    return request;
 }
 
-static enum alx_code create_file(struct copy_call *copy,
+static enum alx_code call_master(struct copy_call *copy, const char *path,
+                                 ProtobufCMessage *request, struct alx_error *err)
+{
+    return master_client_send(copy->worker->master, path, as_owner(copy, request), err);
+}
+
+static enum alx_code create_file(struct copy_call *copy, struct arena **out_arena,
                                  const Alluxio__Grpc__File__FileInfo **out_info,
                                  struct alx_error *err)
 {
@@ -159,10 +140,9 @@ static enum alx_code create_file(struct copy_call *copy,
         ALLUXIO__GRPC__FILE__CREATE_FILE_POPTIONS__INIT;
     Alluxio__Grpc__File__FileSystemMasterCommonPOptions common =
         ALLUXIO__GRPC__FILE__FILE_SYSTEM_MASTER_COMMON_POPTIONS__INIT;
-    Alluxio__Grpc__File__FsOpPId operation = new_operation();
+    Alluxio__Grpc__File__FsOpPId operation = master_client_operation_id();
     Alluxio__Grpc__PMode mode = mode_from(wanted->mode);
-    const Alluxio__Grpc__File__CreateFilePResponse *response;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__File__CreateFilePResponse *response = NULL;
     enum alx_code code;
 
     common.operationid = &operation;
@@ -187,9 +167,9 @@ static enum alx_code create_file(struct copy_call *copy,
     common.ttlaction = (Alluxio__Grpc__TtlAction)wanted->ttl_action;
     request.path = copy->hidden;
     request.options = &options;
-    code = call_master(copy, FS("CreateFile"), &request.base,
-                       &alluxio__grpc__file__create_file_presponse__descriptor, &reply, err);
-    response = code == ALX_OK ? (const void *)reply : NULL;
+    code = master_client_call(copy->worker->master, FS("CreateFile"), as_owner(copy, &request.base),
+                              &alluxio__grpc__file__create_file_presponse__descriptor, out_arena,
+                              &response, err);
     if (response != NULL && (response->fileinfo == NULL || response->fileinfo->fileid <= 0)) {
         return alx_fail(err, ALX_INTERNAL, "CreateFile: the reply lacks the file");
     }
@@ -201,9 +181,8 @@ static enum alx_code complete_file(struct copy_call *copy, uint64_t file_id,
                                    struct cache_file *file, struct alx_error *err)
 {
     Alluxd__Posix__CommitFilePRequest request = ALLUXD__POSIX__COMMIT_FILE_PREQUEST__INIT;
-    Alluxio__Grpc__File__FsOpPId operation = new_operation();
+    Alluxio__Grpc__File__FsOpPId operation = master_client_operation_id();
     const struct tier_dir *dir = file == NULL ? NULL : cache_file_facts(file).dir;
-    ProtobufCMessage *reply;
 
     request.has_file_id = request.has_length = true;
     request.file_id = (int64_t)file_id;
@@ -218,15 +197,13 @@ static enum alx_code complete_file(struct copy_call *copy, uint64_t file_id,
     request.async_persist = copy->request->persist;
     request.persist_wait_ms = PERSIST_WAIT_MS;
     request.operation_id = &operation;
-    return call_master(copy, POSIX("CommitFile"), &request.base,
-                       &alluxd__posix__commit_file_presponse__descriptor, &reply, err);
+    return call_master(copy, POSIX("CommitFile"), &request.base, err);
 }
 
 static enum alx_code name_file(struct copy_call *copy, struct alx_error *err)
 {
     const Alluxd__Worker__CopyRequest *wanted = copy->request;
     Alluxio__Grpc__File__FsOpPId operation = naming_operation(copy);
-    ProtobufCMessage *reply;
 
     if (wanted->overwrite) {
         Alluxd__Posix__RenameReplacePRequest request = ALLUXD__POSIX__RENAME_REPLACE_PREQUEST__INIT;
@@ -236,8 +213,7 @@ static enum alx_code name_file(struct copy_call *copy, struct alx_error *err)
         request.has_existing_id = copy->front != NULL;
         request.existing_id = wanted->file->file_id;
         request.operation_id = &operation;
-        return call_master(copy, POSIX("RenameReplace"), &request.base,
-                           &alluxd__posix__rename_replace_presponse__descriptor, &reply, err);
+        return call_master(copy, POSIX("RenameReplace"), &request.base, err);
     }
     Alluxio__Grpc__File__RenamePRequest request = ALLUXIO__GRPC__FILE__RENAME_PREQUEST__INIT;
     Alluxio__Grpc__File__RenamePOptions options = ALLUXIO__GRPC__FILE__RENAME_POPTIONS__INIT;
@@ -249,26 +225,18 @@ static enum alx_code name_file(struct copy_call *copy, struct alx_error *err)
     request.path = copy->hidden;
     request.dstpath = wanted->target;
     request.options = &options;
-    return call_master(copy, FS("Rename"), &request.base,
-                       &alluxio__grpc__file__rename_presponse__descriptor, &reply, err);
+    return call_master(copy, FS("Rename"), &request.base, err);
 }
 
-static enum alx_code remove_with(struct copy_call *copy, char *path,
+static enum alx_code remove_path(struct copy_call *copy, char *path,
                                  Alluxio__Grpc__File__DeletePOptions *options,
                                  struct alx_error *err)
 {
     Alluxio__Grpc__File__DeletePRequest request = ALLUXIO__GRPC__FILE__DELETE_PREQUEST__INIT;
-    ProtobufCMessage *reply;
 
     request.path = path;
     request.options = options;
-    return call_master(copy, FS("Remove"), &request.base,
-                       &alluxio__grpc__file__delete_presponse__descriptor, &reply, err);
-}
-
-static enum alx_code remove_path(struct copy_call *copy, char *path, struct alx_error *err)
-{
-    return remove_with(copy, path, NULL, err);
+    return call_master(copy, FS("Remove"), &request.base, err);
 }
 
 /* Remove the source of a move, from the UFS too, unless it has changed. */
@@ -278,7 +246,7 @@ static enum alx_code remove_wanted(struct copy_call *copy, struct alx_error *err
     Alluxio__Grpc__File__DeletePOptions options = ALLUXIO__GRPC__FILE__DELETE_POPTIONS__INIT;
     Alluxio__Grpc__File__FileSystemMasterCommonPOptions common =
         ALLUXIO__GRPC__FILE__FILE_SYSTEM_MASTER_COMMON_POPTIONS__INIT;
-    Alluxio__Grpc__File__FsOpPId operation = new_operation();
+    Alluxio__Grpc__File__FsOpPId operation = master_client_operation_id();
 
     /* Omit the id, because a new leader skips the metadata sync for a possible retry. Removing
      * twice is harmless. */
@@ -290,7 +258,7 @@ static enum alx_code remove_wanted(struct copy_call *copy, struct alx_error *err
     options.folder = wanted->directory;
     options.has_ifversion = wanted->has_version;
     options.ifversion = wanted->version;
-    return remove_with(copy, wanted->target, &options, err);
+    return remove_path(copy, wanted->target, &options, err);
 }
 
 /* --- Files --- */
@@ -341,7 +309,7 @@ static enum alx_code copy_content(struct copy_call *copy, struct alx_error *err)
         .take = write_copy,
         .context = copy,
     };
-    enum alx_code code = ALX_OK;
+    enum alx_code code;
 
     if (copy->front != NULL) {
         copy->written_bytes = copy->front->length_bytes;
@@ -349,24 +317,13 @@ static enum alx_code copy_content(struct copy_call *copy, struct alx_error *err)
             return alx_from_errno(err, errno, "writing to the cache");
         }
     }
-    if (copy->request->has_mount_id) {
-        content.source = fetch_source_new(copy->worker->fetcher, copy->request->mount_id,
-                                          wire->ufs_path, wire->content_hash);
-        code = content.source == NULL
-                   ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
-                   : store_obtain(copy->worker->store, &content.facts, &content.file, err);
-    } else {
-        content.file = store_get(copy->worker->store, content.facts.file_id);
-    }
-    if (code == ALX_OK) {
-        code = content_read(copy->worker, &content, err);
-    }
+    code = content_read_file(copy->worker, content,
+                             copy->request->has_mount_id ? wire->ufs_path : NULL,
+                             copy->request->mount_id, wire->content_hash, err);
     if (code == ALX_OK && !copy->through &&
         ftruncate(copy->fd, (off_t)length_of(copy)) != 0) { /* it may end with a hole */
         code = alx_from_errno(err, errno, "writing to the cache");
     }
-    store_put(content.file);
-    fetch_source_unref(content.source);
     return code;
 }
 
@@ -453,10 +410,12 @@ static enum alx_code try_copy(struct copy_call *copy, struct alx_error *err)
     struct cache_file *file = NULL;
     struct alx_error ignored; /* the master cleans up leftovers */
     const Alluxio__Grpc__File__FileInfo *info = NULL;
+    struct arena *arena = NULL;
     enum alx_code code = choose_hidden_name(copy, err);
 
-    code = code == ALX_OK ? create_file(copy, &info, err) : code;
+    code = code == ALX_OK ? create_file(copy, &arena, &info, err) : code;
     if (code != ALX_OK) {
+        arena_free(arena);
         return code;
     }
     copy->written_bytes = 0;
@@ -479,10 +438,11 @@ static enum alx_code try_copy(struct copy_call *copy, struct alx_error *err)
         store_discard(file, "the copy was aborted");
     }
     store_put(file);
+    arena_free(arena);
     /* With an operation id from the master, another attempt may have won the rename, leaving our
      * hidden file behind. */
     if (code != ALX_OK || copy->request->has_operation) {
-        (void)remove_path(copy, copy->hidden, &ignored);
+        (void)remove_path(copy, copy->hidden, NULL, &ignored);
     }
     return code;
 }
@@ -506,7 +466,6 @@ static enum alx_code make_link(struct copy_call *copy, struct alx_error *err)
     const Alluxd__Worker__CopyRequest *wanted = copy->request;
     Alluxd__Posix__MakeLinkPRequest request = ALLUXD__POSIX__MAKE_LINK_PREQUEST__INIT;
     Alluxio__Grpc__File__FsOpPId operation = naming_operation(copy);
-    ProtobufCMessage *reply;
 
     request.path = wanted->target;
     request.target = wanted->link;
@@ -515,8 +474,7 @@ static enum alx_code make_link(struct copy_call *copy, struct alx_error *err)
     request.operation_id = &operation;
     request.owner = wanted->owner;
     request.group = wanted->group;
-    return call_master(copy, POSIX("MakeLink"), &request.base,
-                       &alluxd__posix__make_link_presponse__descriptor, &reply, err);
+    return call_master(copy, POSIX("MakeLink"), &request.base, err);
 }
 
 static enum alx_code copy_link(struct copy_call *copy, struct alx_error *err)
@@ -524,7 +482,7 @@ static enum alx_code copy_link(struct copy_call *copy, struct alx_error *err)
     enum alx_code code = make_link(copy, err);
 
     if (code == ALX_ALREADY_EXISTS && copy->request->overwrite) {
-        code = remove_path(copy, copy->request->target, err);
+        code = remove_path(copy, copy->request->target, NULL, err);
         code = code == ALX_OK || code == ALX_NOT_FOUND ? make_link(copy, err) : code;
     }
     return code;
@@ -538,7 +496,6 @@ static enum alx_code make_directory(struct copy_call *copy, struct alx_error *er
     Alluxio__Grpc__File__CreateDirectoryPOptions options =
         ALLUXIO__GRPC__FILE__CREATE_DIRECTORY_POPTIONS__INIT;
     Alluxio__Grpc__PMode mode = mode_from(wanted->mode);
-    ProtobufCMessage *reply;
 
     options.has_recursive = options.has_allowexists = options.has_writetype = true;
     options.recursive = options.allowexists = true;
@@ -548,8 +505,7 @@ static enum alx_code make_directory(struct copy_call *copy, struct alx_error *er
     options.group = wanted->group;
     request.path = wanted->target;
     request.options = &options;
-    return call_master(copy, FS("CreateDirectory"), &request.base,
-                       &alluxio__grpc__file__create_directory_presponse__descriptor, &reply, err);
+    return call_master(copy, FS("CreateDirectory"), &request.base, err);
 }
 
 static enum alx_code set_mode(struct copy_call *copy, struct alx_error *err)
@@ -559,13 +515,11 @@ static enum alx_code set_mode(struct copy_call *copy, struct alx_error *err)
     Alluxio__Grpc__File__SetAttributePOptions options =
         ALLUXIO__GRPC__FILE__SET_ATTRIBUTE_POPTIONS__INIT;
     Alluxio__Grpc__PMode mode = mode_from(copy->request->mode);
-    ProtobufCMessage *reply;
 
     options.mode = &mode;
     request.path = copy->request->target;
     request.options = &options;
-    return call_master(copy, FS("SetAttribute"), &request.base,
-                       &alluxio__grpc__file__set_attribute_presponse__descriptor, &reply, err);
+    return call_master(copy, FS("SetAttribute"), &request.base, err);
 }
 
 /* --- The call --- */
@@ -573,51 +527,8 @@ static enum alx_code set_mode(struct copy_call *copy, struct alx_error *err)
 enum alx_code copy_behind(struct worker *worker, const struct copy_front *front,
                           const Alluxd__Worker__CopyRequest *request, struct alx_error *err)
 {
-    struct copy_call copy = {
-        .worker = worker, .front = front, .request = request, .arena = arena_new(REPLIES_BYTES)};
-    enum alx_code code = copy.arena == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
-                                            : copy_file(&copy, err);
-
-    arena_free(copy.arena);
-    return code;
-}
-
-static enum alx_code copy_one(struct copy_call *copy, struct alx_error *err)
-{
-    const Alluxd__Worker__CopyRequest *request = copy->request;
-    enum alx_code code = check_wanted(copy, err); /* it may have been cancelled while queued */
-
-    code = code == ALX_OK ? set_user(copy, err) : code;
-    code = code == ALX_OK ? worker_write_begin(copy->worker, err) : code;
-    if (code != ALX_OK) {
-        return code;
-    }
-    code = request->file != NULL   ? copy_file(copy, err)
-           : request->link != NULL ? copy_link(copy, err)
-           : request->set_mode     ? set_mode(copy, err)
-           : request->remove       ? remove_wanted(copy, err)
-                                   : make_directory(copy, err);
-    worker_write_end(copy->worker);
-    return code;
-}
-
-static void copy_job(struct pool_job *job)
-{
-    struct copy_call *copy = container_of(job, struct copy_call, job);
-    Alluxd__Worker__CopyResponse reply = ALLUXD__WORKER__COPY_RESPONSE__INIT;
-    struct rpc_call *call = copy->call;
-    struct alx_error err = {0};
-    enum alx_code code;
-
-    copy->arena = arena_new(REPLIES_BYTES);
-    code = copy->arena == NULL ? alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "out of memory")
-                               : copy_one(copy, &err);
-    arena_free(copy->arena);
-    if (code == ALX_OK) {
-        rpc_call_reply(call, &reply.base);
-    } else {
-        rpc_call_fail(call, &err);
-    }
+    return copy_file(&(struct copy_call){.worker = worker, .front = front, .request = request},
+                     err);
 }
 
 static bool is_valid_request(const Alluxd__Worker__CopyRequest *request)
@@ -635,32 +546,25 @@ static bool is_valid_request(const Alluxd__Worker__CopyRequest *request)
                      (!request->has_mount_id || file->ufs_path != NULL);
 }
 
-void copy_unary(void *service, struct rpc_call *call, struct rpc_bytes message)
+enum alx_code serve_copy(struct unary_call *unary, struct alx_error *err)
 {
-    struct worker *worker = service;
-    struct copy_call *copy = arena_zalloc(rpc_call_arena(call), sizeof(*copy));
-    struct alx_error err = {0};
-    const Alluxd__Worker__CopyRequest *request =
-        (const Alluxd__Worker__CopyRequest *)rpc_call_unpack(
-            call, &alluxd__worker__copy_request__descriptor, message, &err);
+    const Alluxd__Worker__CopyRequest *request = unary->request;
+    struct copy_call copy = {.worker = unary->worker, .call = unary->call, .request = request};
+    enum alx_code code =
+        is_valid_request(request)
+            ? check_wanted(&copy, err) /* it may have been cancelled while queued */
+            : alx_fail(err, ALX_INVALID_ARGUMENT, "Copy: invalid source or target");
 
-    if (request != NULL && !is_valid_request(request)) {
-        (void)alx_fail(&err, ALX_INVALID_ARGUMENT, "Copy: invalid source or target");
-        request = NULL;
+    code = code == ALX_OK ? set_user(&copy, err) : code;
+    code = code == ALX_OK ? worker_write_begin(copy.worker, err) : code;
+    if (code != ALX_OK) {
+        return code;
     }
-    if (request == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
-    if (copy == NULL) {
-        rpc_call_fail_memory(call);
-        return;
-    }
-    copy->worker = worker;
-    copy->call = call;
-    copy->request = request;
-    copy->job.run = copy_job;
-    if (pool_submit(worker->write_pool, &copy->job, &err) != ALX_OK) {
-        rpc_call_fail(call, &err);
-    }
+    code = request->file != NULL   ? copy_file(&copy, err)
+           : request->link != NULL ? copy_link(&copy, err)
+           : request->set_mode     ? set_mode(&copy, err)
+           : request->remove       ? remove_wanted(&copy, err)
+                                   : make_directory(&copy, err);
+    worker_write_end(copy.worker);
+    return code;
 }

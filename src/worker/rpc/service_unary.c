@@ -8,6 +8,7 @@
 #include "common/base/ids.h"
 #include "common/base/limits.h"
 #include "common/base/log.h"
+#include "common/base/messages.h"
 #include "common/base/path.h"
 #include "worker/parts.h"
 #include "worker/rpc/services.h"
@@ -28,7 +29,7 @@ struct cache_call {
     struct rpc_call *call; /* NULL if already answered */
     struct cache_task task;
     struct pool_job job;
-    char *texts; /* owned: source host, UFS path */
+    char texts[]; /* source host, UFS path */
 };
 
 static void count_cached(struct worker *worker, const struct cache_task *task, enum alx_code code)
@@ -51,13 +52,12 @@ static void count_cached(struct worker *worker, const struct cache_task *task, e
 static void cache_job(struct pool_job *job)
 {
     struct cache_call *call = container_of(job, struct cache_call, job);
-    Alluxio__Grpc__Block__CacheResponse reply = ALLUXIO__GRPC__BLOCK__CACHE_RESPONSE__INIT;
     struct alx_error err = {0};
     enum alx_code code = cache_task_run(call->worker, &call->task, &err);
 
     count_cached(call->worker, &call->task, code);
     if (call->call != NULL && code == ALX_OK) {
-        rpc_call_reply(call->call, &reply.base);
+        rpc_call_reply_empty(call->call);
     } else if (call->call != NULL) {
         if (code == ALX_RESOURCE_EXHAUSTED) {
             err.code = ALX_CANCELLED; /* Alluxio's code for lack of space */
@@ -71,16 +71,8 @@ static void cache_job(struct pool_job *job)
                      call->task.block_id, alx_code_name((int)code), log_text(err.message));
         }
     }
-    free(call->texts);
     free(call);
 }
-
-struct cache_wire {
-    int64_t block_id, length;
-    const char *source_host;
-    int32_t source_port;
-    const Alluxio__Proto__Dataserver__OpenUfsBlockOptions *ufs;
-};
 
 static bool is_this_worker(const struct worker *worker, const char *host, int32_t port)
 {
@@ -91,17 +83,20 @@ static bool is_this_worker(const struct worker *worker, const char *host, int32_
 }
 
 /* Return true if the block is to be copied from another worker. */
-static bool is_elsewhere(const struct worker *worker, const struct cache_wire *wire)
+static bool is_elsewhere(const struct worker *worker,
+                         const Alluxio__Grpc__Block__CacheRequest *wire)
 {
     return wire->source_host != NULL && wire->source_host[0] != '\0' &&
            !is_this_worker(worker, wire->source_host, wire->source_port);
 }
 
-static struct cache_call *new_cache_call(struct worker *worker, const struct cache_wire *wire,
+static struct cache_call *new_cache_call(struct worker *worker,
+                                         const Alluxio__Grpc__Block__CacheRequest *wire,
                                          struct alx_error *err)
 {
-    const char *host = wire->source_host != NULL ? wire->source_host : "";
-    const char *path = wire->ufs != NULL && wire->ufs->ufs_path != NULL ? wire->ufs->ufs_path : "";
+    const Alluxio__Proto__Dataserver__OpenUfsBlockOptions *ufs = wire->open_ufs_block_options;
+    const char *host = text_or_empty(wire->source_host);
+    const char *path = ufs != NULL ? text_or_empty(ufs->ufs_path) : "";
     struct cache_call *call;
 
     if (wire->block_id < 0 || id_is_file((uint64_t)wire->block_id) || wire->length < 0 ||
@@ -111,12 +106,8 @@ static struct cache_call *new_cache_call(struct worker *worker, const struct cac
                        wire->block_id, wire->length);
         return NULL;
     }
-    call = calloc(1, sizeof(*call));
-    if (call != NULL) {
-        call->texts = malloc(strlen(host) + strlen(path) + 2);
-    }
-    if (call == NULL || call->texts == NULL) {
-        free(call);
+    call = calloc(1, sizeof(*call) + strlen(host) + strlen(path) + 2);
+    if (call == NULL) {
         (void)alx_fail(err, ALX_RESOURCE_EXHAUSTED, "Cache: out of memory");
         return NULL;
     }
@@ -130,20 +121,20 @@ static struct cache_call *new_cache_call(struct worker *worker, const struct cac
         .source_host = is_elsewhere(worker, wire) ? call->texts : NULL,
         .source_port = (uint16_t)wire->source_port,
         .ufs_path = path[0] != '\0' ? call->texts + strlen(host) + 1 : NULL,
-        .mount_id = wire->ufs != NULL ? wire->ufs->mountid : -1,
+        .mount_id = ufs != NULL ? ufs->mountid : -1,
     };
     return call;
 }
 
 /* Cache a block. The caller's read permission has been checked. */
-static void cache_block(struct worker *worker, struct rpc_call *rpc, const struct cache_wire *wire,
-                        bool async)
+static void cache_block(struct worker *worker, struct rpc_call *rpc,
+                        const Alluxio__Grpc__Block__CacheRequest *wire)
 {
-    const struct rpc_bytes reply = {.data = (const uint8_t *)""}; /* both replies have no fields */
+    const Alluxio__Proto__Dataserver__OpenUfsBlockOptions *ufs = wire->open_ufs_block_options;
     struct alx_error err = {0};
     enum store_place place = PLACE_OWN;
     struct cache_call *call;
-    bool wait = !async, cached;
+    bool async = wire->async, wait = !async, cached;
 
     metric_add(worker->metrics.cache_requests, 1);
     metric_add(async ? worker->metrics.cache_requests_async : worker->metrics.cache_requests_sync,
@@ -158,14 +149,14 @@ static void cache_block(struct worker *worker, struct rpc_call *rpc, const struc
             .block_id = (uint64_t)wire->block_id,
             .bytes = (uint64_t)wire->length,
             .elsewhere = is_elsewhere(worker, wire),
-            .ufs_path = wire->ufs != NULL ? wire->ufs->ufs_path : NULL,
-            .mount_id = wire->ufs != NULL ? wire->ufs->mountid : -1,
+            .ufs_path = ufs != NULL ? ufs->ufs_path : NULL,
+            .mount_id = ufs != NULL ? ufs->mountid : -1,
         };
 
         place = store_admits(worker->store, &admission);
     }
     if (cached || place == PLACE_NONE) {
-        rpc_call_reply_bytes(rpc, reply);
+        rpc_call_reply_empty(rpc);
         return;
     }
     call = new_cache_call(worker, wire, &err);
@@ -180,7 +171,6 @@ static void cache_block(struct worker *worker, struct rpc_call *rpc, const struc
     call->task.space_wait_ms = wait ? worker_space_wait_ms(worker) : ASYNC_SPACE_WAIT_MS;
     if (pool_submit(worker->cache_pool, &call->job, &err) != ALX_OK) {
         count_cached(worker, &call->task, err.code);
-        free(call->texts);
         free(call);
         if (wait) {
             rpc_call_fail(rpc, &err);
@@ -189,112 +179,101 @@ static void cache_block(struct worker *worker, struct rpc_call *rpc, const struc
         /* Best effort: a full queue drops the request, as in Alluxio. */
     }
     if (!wait) {
-        rpc_call_reply_bytes(rpc, reply);
+        rpc_call_reply_empty(rpc);
     }
 }
-
-/* A request that waits for the master's permission check. Lives in the call's arena. */
-struct cache_check {
-    struct worker *worker;
-    struct rpc_call *call;
-    struct cache_wire wire;
-    bool async;
-    struct pool_job job;
-};
 
 static void check_cache_job(struct pool_job *job)
 {
-    struct cache_check *check = container_of(job, struct cache_check, job);
+    struct unary_call *unary = container_of(job, struct unary_call, job);
+    const Alluxio__Grpc__Block__CacheRequest *wire = unary->request;
     struct alx_error err = {0};
 
-    if (master_client_check_reader(check->worker->master,
-                                   id_file_of_block((uint64_t)check->wire.block_id),
-                                   rpc_call_user(check->call), &err) != ALX_OK) {
-        rpc_call_fail(check->call, &err);
+    if (master_client_check_reader(unary->worker->master,
+                                   id_file_of_block((uint64_t)wire->block_id),
+                                   rpc_call_user(unary->call), &err) != ALX_OK) {
+        rpc_call_fail(unary->call, &err);
     } else {
-        cache_block(check->worker, check->call, &check->wire, check->async);
+        cache_block(unary->worker, unary->call, wire);
     }
 }
 
-static void start_cache(struct worker *worker, struct rpc_call *call, const struct cache_wire *wire,
+/* An AsyncCacheRequest is a CacheRequest without the field async. */
+static void start_cache(struct worker *worker, struct rpc_call *call, struct rpc_bytes request,
                         bool async)
 {
+    struct unary_call *unary = arena_zalloc(rpc_call_arena(call), sizeof(*unary));
     struct alx_error err = {0};
-    struct cache_check *check;
+    Alluxio__Grpc__Block__CacheRequest *wire = (void *)rpc_call_unpack(
+        call, &alluxio__grpc__block__cache_request__descriptor, request, &err);
 
+    if (wire == NULL) {
+        rpc_call_fail(call, &err);
+        return;
+    }
+    wire->async = wire->async || async;
     if (master_client_knows_reader(worker->master, id_file_of_block((uint64_t)wire->block_id),
                                    rpc_call_user(call))) {
-        cache_block(worker, call, wire, async);
-        return;
-    }
-    check = arena_alloc(rpc_call_arena(call), sizeof(*check));
-    if (check == NULL) {
+        cache_block(worker, call, wire);
+    } else if (unary == NULL) {
         rpc_call_fail_memory(call);
-        return;
-    }
-    *check = (struct cache_check){
-        .worker = worker, .call = call, .wire = *wire, .async = async, .job.run = check_cache_job};
-    if (pool_submit(worker->lookup_pool, &check->job, &err) != ALX_OK) {
-        rpc_call_fail(call, &err);
+    } else {
+        *unary = (struct unary_call){
+            .worker = worker, .call = call, .request = wire, .job.run = check_cache_job};
+        if (pool_submit(worker->lookup_pool, &unary->job, &err) != ALX_OK) {
+            rpc_call_fail(call, &err);
+        }
     }
 }
 
 static void cache_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
-    struct alx_error err = {0};
-    const Alluxio__Grpc__Block__CacheRequest *wire =
-        (const Alluxio__Grpc__Block__CacheRequest *)rpc_call_unpack(
-            call, &alluxio__grpc__block__cache_request__descriptor, request, &err);
-
-    if (wire == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
-    struct cache_wire fields = {wire->block_id, wire->length, wire->source_host, wire->source_port,
-                                wire->open_ufs_block_options};
-    start_cache(service, call, &fields, wire->async);
+    start_cache(service, call, request, false);
 }
 
 static void async_cache_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
-    struct alx_error err = {0};
-    const Alluxio__Grpc__Block__AsyncCacheRequest *wire =
-        (const Alluxio__Grpc__Block__AsyncCacheRequest *)rpc_call_unpack(
-            call, &alluxio__grpc__block__async_cache_request__descriptor, request, &err);
-
-    if (wire == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
-    struct cache_wire fields = {wire->block_id, wire->length, wire->source_host, wire->source_port,
-                                wire->open_ufs_block_options};
-    start_cache(service, call, &fields, true);
+    start_cache(service, call, request, true);
 }
 
 /* --- Calls that run as one job --- */
 
-struct unary_call {
-    struct worker *worker;
-    struct rpc_call *call;
-    ProtobufCMessage *request; /* in the call's arena */
-    struct pool_job job;
-};
-
-/* Run @run in @pool, or fail the call. The state is in the call's arena, which the reply frees. */
-static void unary_start(struct worker *worker, struct rpc_call *call,
-                        const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
-                        void (*run)(struct pool_job *job), struct pool *pool)
+static void run_unary(struct pool_job *job)
 {
-    struct unary_call *unary = arena_zalloc(rpc_call_arena(call), sizeof(*unary));
+    struct unary_call *unary = container_of(job, struct unary_call, job);
+    const struct unary_method *method = rpc_call_method_data(unary->call);
     struct alx_error err = {0};
 
-    if (unary == NULL) {
+    if (method->run(unary, &err) == ALX_OK) {
+        rpc_call_reply(unary->call, unary->reply);
+    } else {
+        rpc_call_fail(unary->call, &err);
+    }
+}
+
+void unary_start(void *service, struct rpc_call *call, struct rpc_bytes request)
+{
+    struct worker *worker = service;
+    struct pool *const pools[] = {[UNARY_LOOKUP] = worker->lookup_pool,
+                                  [UNARY_DISK] = worker->disk_pool,
+                                  [UNARY_WRITE] = worker->write_pool,
+                                  [UNARY_CACHE] = worker->cache_pool};
+    const struct unary_method *method = rpc_call_method_data(call);
+    struct unary_call *unary = arena_zalloc(rpc_call_arena(call), sizeof(*unary));
+    void *reply = message_new(rpc_call_arena(call), method->reply_type);
+    struct alx_error err = {0};
+
+    if (unary == NULL || reply == NULL) {
         rpc_call_fail_memory(call);
         return;
     }
-    *unary = (struct unary_call){.worker = worker, .call = call, .job.run = run};
-    unary->request = rpc_call_unpack(call, type, request, &err);
-    if (unary->request == NULL || pool_submit(pool, &unary->job, &err) != ALX_OK) {
+    *unary =
+        (struct unary_call){.worker = worker, .call = call, .reply = reply, .job.run = run_unary};
+    unary->request = rpc_call_unpack(call, method->request_type, request, &err);
+    if (unary->request != NULL && method->pool == UNARY_ON_LOOP) {
+        run_unary(&unary->job);
+    } else if (unary->request == NULL ||
+               pool_submit(pools[method->pool], &unary->job, &err) != ALX_OK) {
         rpc_call_fail(call, &err);
     }
 }
@@ -326,216 +305,114 @@ static enum alx_code load_block(struct worker *worker, const char *user,
     return code;
 }
 
-static void load_job(struct pool_job *job)
+static enum alx_code serve_load(struct unary_call *unary, struct alx_error *err)
 {
-    struct unary_call *unary = container_of(job, struct unary_call, job);
-    const Alluxio__Grpc__Block__LoadRequest *request =
-        (const Alluxio__Grpc__Block__LoadRequest *)unary->request;
+    const Alluxio__Grpc__Block__LoadRequest *request = unary->request;
+    Alluxio__Grpc__Block__LoadResponse *reply = unary->reply;
     struct arena *arena = rpc_call_arena(unary->call);
-    Alluxio__Grpc__Block__LoadResponse reply = ALLUXIO__GRPC__BLOCK__LOAD_RESPONSE__INIT;
-    struct alx_error err = {0};
-    bool memory = true;
 
     if (request->n_blocks > LOAD_BLOCKS_MAX) {
-        rpc_call_fail_with(unary->call, ALX_INVALID_ARGUMENT, "Load: more than %u blocks",
-                           LOAD_BLOCKS_MAX);
-        return;
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "Load: more than %u blocks", LOAD_BLOCKS_MAX);
     }
-    reply.block_status = arena_alloc(arena, (request->n_blocks + 1) * sizeof(*reply.block_status));
-    for (size_t i = 0; reply.block_status != NULL && memory && i < request->n_blocks; i++) {
+    for (size_t i = 0; i < request->n_blocks && !rpc_call_cancelled(unary->call); i++) {
         Alluxio__Grpc__Block__BlockStatus *status;
 
-        if (rpc_call_cancelled(unary->call)) {
-            break;
-        }
-        alx_error_clear(&err);
-        if (load_block(unary->worker, rpc_call_user(unary->call), request->blocks[i], &err) ==
+        alx_error_clear(err);
+        if (load_block(unary->worker, rpc_call_user(unary->call), request->blocks[i], err) ==
             ALX_OK) {
             continue;
         }
-        status = arena_alloc(arena, sizeof(*status));
-        memory = status != NULL;
-        if (memory) {
-            alluxio__grpc__block__block_status__init(status);
-            status->block = request->blocks[i];
-            status->code = (int32_t)err.code;
-            status->message = arena_strdup(arena, err.message);
-            status->has_retryable = true;
-            status->retryable = err.code == ALX_UNAVAILABLE || err.code == ALX_RESOURCE_EXHAUSTED;
-            reply.block_status[reply.n_block_status++] = status;
+        status = MESSAGE_APPEND(arena, reply->block_status, reply->n_block_status,
+                                &alluxio__grpc__block__block_status__descriptor);
+        if (status == NULL) {
+            return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "Load: out of memory");
         }
+        status->block = request->blocks[i];
+        status->code = (int32_t)err->code;
+        status->message = arena_strdup(arena, err->message);
+        status->has_retryable = true;
+        status->retryable = err->code == ALX_UNAVAILABLE || err->code == ALX_RESOURCE_EXHAUSTED;
     }
-    if (reply.block_status == NULL || !memory) {
-        rpc_call_fail_memory(unary->call);
-        return;
-    }
-    reply.status = reply.n_block_status == 0 ? ALLUXIO__GRPC__BLOCK__TASK_STATUS__SUCCESS
-                   : reply.n_block_status == request->n_blocks
-                       ? ALLUXIO__GRPC__BLOCK__TASK_STATUS__FAILURE
-                       : ALLUXIO__GRPC__BLOCK__TASK_STATUS__PARTIAL_FAILURE;
-    rpc_call_reply(unary->call, &reply.base);
-}
-
-static void load_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
-{
-    struct worker *worker = service;
-
-    unary_start(worker, call, &alluxio__grpc__block__load_request__descriptor, request, load_job,
-                worker->cache_pool);
+    reply->status = reply->n_block_status == 0 ? ALLUXIO__GRPC__BLOCK__TASK_STATUS__SUCCESS
+                    : reply->n_block_status == request->n_blocks
+                        ? ALLUXIO__GRPC__BLOCK__TASK_STATUS__FAILURE
+                        : ALLUXIO__GRPC__BLOCK__TASK_STATUS__PARTIAL_FAILURE;
+    return ALX_OK;
 }
 
 /* --- RemoveBlock, MoveBlock, ClearMetrics, FreeWorker --- */
 
-/* Fails the call and returns false unless the caller may write the file of @block_id. */
-static bool require_writer(const struct unary_call *unary, int64_t block_id)
+static enum alx_code serve_remove_block(struct unary_call *unary, struct alx_error *err)
 {
-    struct alx_error err;
-
-    if (master_client_check_writer(unary->worker->master, id_file_of_block((uint64_t)block_id),
-                                   rpc_call_user(unary->call), &err) != ALX_OK) {
-        rpc_call_fail(unary->call, &err);
-        return false;
-    }
-    return true;
-}
-
-static void remove_job(struct pool_job *job)
-{
-    struct unary_call *unary = container_of(job, struct unary_call, job);
-    const Alluxio__Grpc__Block__RemoveBlockRequest *request =
-        (const Alluxio__Grpc__Block__RemoveBlockRequest *)unary->request;
-    Alluxio__Grpc__Block__RemoveBlockResponse reply =
-        ALLUXIO__GRPC__BLOCK__REMOVE_BLOCK_RESPONSE__INIT;
-    struct alx_error err = {0};
+    const Alluxio__Grpc__Block__RemoveBlockRequest *request = unary->request;
+    struct worker *worker = unary->worker;
+    uint64_t file_id = id_file_of_block((uint64_t)request->block_id);
 
     if (request->block_id < 0) {
-        rpc_call_fail_with(unary->call, ALX_INVALID_ARGUMENT, "RemoveBlock: block %" PRId64,
-                           request->block_id);
-        return;
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "RemoveBlock: block %" PRId64,
+                        request->block_id);
     }
-    if (!require_writer(unary, request->block_id)) {
-        return;
+    if (master_client_check_writer(worker->master, file_id, rpc_call_user(unary->call), err) !=
+        ALX_OK) {
+        return err->code;
     }
     /* Unpersisted blocks are removed only by a heartbeat command. */
-    if (store_is_unpersisted(unary->worker->store, id_file_of_block((uint64_t)request->block_id))) {
-        rpc_call_fail_with(unary->call, ALX_FAILED_PRECONDITION,
-                           "block %" PRId64 " stays: no under file system has its file yet",
-                           request->block_id);
-        return;
+    if (store_is_unpersisted(worker->store, file_id)) {
+        return alx_fail(err, ALX_FAILED_PRECONDITION,
+                        "block %" PRId64 " stays: no under file system has its file yet",
+                        request->block_id);
     }
-    store_wait_unused(unary->worker->store, id_file_of_block((uint64_t)request->block_id),
-                      IN_USE_WAIT_MS);
-    if (store_remove_block(unary->worker->store, (uint64_t)request->block_id, NULL, &err) !=
-        ALX_OK) {
-        rpc_call_fail(unary->call, &err);
-    } else {
-        rpc_call_reply(unary->call, &reply.base);
-    }
+    store_wait_unused(worker->store, file_id, IN_USE_WAIT_MS);
+    return store_remove_block(worker->store, (uint64_t)request->block_id, NULL, err);
 }
 
-static void remove_block_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
+static enum alx_code serve_move_block(struct unary_call *unary, struct alx_error *err)
 {
-    struct worker *worker = service;
-
-    unary_start(worker, call, &alluxio__grpc__block__remove_block_request__descriptor, request,
-                remove_job, worker->disk_pool);
-}
-
-static void move_job(struct pool_job *job)
-{
-    struct unary_call *unary = container_of(job, struct unary_call, job);
-    const Alluxio__Grpc__Block__MoveBlockRequest *request =
-        (const Alluxio__Grpc__Block__MoveBlockRequest *)unary->request;
-    Alluxio__Grpc__Block__MoveBlockResponse reply = ALLUXIO__GRPC__BLOCK__MOVE_BLOCK_RESPONSE__INIT;
-    struct alx_error err = {0};
-    uint64_t file_id;
+    const Alluxio__Grpc__Block__MoveBlockRequest *request = unary->request;
+    struct worker *worker = unary->worker;
+    uint64_t file_id = id_file_of_block((uint64_t)request->block_id);
 
     if (request->block_id < 0 || request->medium_type == NULL || request->medium_type[0] == '\0') {
-        rpc_call_fail_with(unary->call, ALX_INVALID_ARGUMENT,
-                           "MoveBlock: a block and a medium are needed");
-        return;
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "MoveBlock: a block and a medium are needed");
     }
-    if (!require_writer(unary, request->block_id)) {
-        return;
+    if (master_client_check_writer(worker->master, file_id, rpc_call_user(unary->call), err) !=
+        ALX_OK) {
+        return err->code;
     }
-    if (!store_has_block(unary->worker->store, (uint64_t)request->block_id)) {
-        rpc_call_fail_with(unary->call, ALX_NOT_FOUND, "BlockMeta not found for blockId %" PRId64,
-                           request->block_id);
-        return;
+    if (!store_has_block(worker->store, (uint64_t)request->block_id)) {
+        return alx_fail(err, ALX_NOT_FOUND, "BlockMeta not found for blockId %" PRId64,
+                        request->block_id);
     }
-    file_id = id_file_of_block((uint64_t)request->block_id);
-    store_wait_unused(unary->worker->store, file_id, IN_USE_WAIT_MS);
-    if (store_move(unary->worker->store, file_id, request->medium_type, &err) != ALX_OK) {
-        rpc_call_fail(unary->call, &err);
-    } else {
-        rpc_call_reply(unary->call, &reply.base);
-    }
+    store_wait_unused(worker->store, file_id, IN_USE_WAIT_MS);
+    return store_move(worker->store, file_id, request->medium_type, err);
 }
 
-static void move_block_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
+static enum alx_code serve_clear_metrics(struct unary_call *unary, struct alx_error *err)
 {
-    struct worker *worker = service;
+    const char *user = rpc_call_user(unary->call);
+    enum alx_code code =
+        master_client_check_superuser(unary->worker->master, user, "clearMetrics", err);
 
-    unary_start(worker, call, &alluxio__grpc__block__move_block_request__descriptor, request,
-                move_job, worker->disk_pool);
-}
-
-/* Fail the call and return false unless the caller is a superuser. */
-static bool require_superuser(const struct unary_call *unary, const char *command)
-{
-    struct alx_error err;
-
-    if (master_client_check_superuser(unary->worker->master, rpc_call_user(unary->call), command,
-                                      &err) != ALX_OK) {
-        rpc_call_fail(unary->call, &err);
-        return false;
-    }
-    return true;
-}
-
-static void clear_metrics_job(struct pool_job *job)
-{
-    struct unary_call *unary = container_of(job, struct unary_call, job);
-    Alluxio__Grpc__Block__ClearMetricsResponse reply =
-        ALLUXIO__GRPC__BLOCK__CLEAR_METRICS_RESPONSE__INIT;
-
-    if (require_superuser(unary, "clearMetrics")) {
+    if (code == ALX_OK) {
         metrics_clear();
-        LOG_INFO("event=metrics_cleared by=%s", log_text(rpc_call_user(unary->call)));
-        rpc_call_reply(unary->call, &reply.base);
+        LOG_INFO("event=metrics_cleared by=%s", log_text(user));
     }
+    return code;
 }
 
-static void clear_metrics_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
+static enum alx_code serve_free_worker(struct unary_call *unary, struct alx_error *err)
 {
-    struct worker *worker = service;
+    const char *user = rpc_call_user(unary->call);
+    enum alx_code code =
+        master_client_check_superuser(unary->worker->master, user, "freeWorker", err);
 
-    unary_start(worker, call, &alluxio__grpc__block__clear_metrics_request__descriptor, request,
-                clear_metrics_job, worker->disk_pool);
-}
+    if (code == ALX_OK) {
+        size_t unpersisted = store_free_all(unary->worker->store);
 
-static void free_job(struct pool_job *job)
-{
-    struct unary_call *unary = container_of(job, struct unary_call, job);
-    Alluxio__Grpc__Block__FreeWorkerResponse reply =
-        ALLUXIO__GRPC__BLOCK__FREE_WORKER_RESPONSE__INIT;
-    size_t unpersisted;
-
-    if (!require_superuser(unary, "freeWorker")) {
-        return;
+        LOG_INFO("event=worker_freed by=%s unpersisted_files_kept=%zu", log_text(user),
+                 unpersisted);
     }
-    unpersisted = store_free_all(unary->worker->store);
-    LOG_INFO("event=worker_freed by=%s unpersisted_files_kept=%zu",
-             log_text(rpc_call_user(unary->call)), unpersisted);
-    rpc_call_reply(unary->call, &reply.base);
-}
-
-static void free_worker_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
-{
-    struct worker *worker = service;
-
-    unary_start(worker, call, &alluxio__grpc__block__free_worker_request__descriptor, request,
-                free_job, worker->disk_pool);
+    return code;
 }
 
 const struct rpc_method block_worker_methods[] = {
@@ -567,13 +444,21 @@ const struct rpc_method block_worker_methods[] = {
      .on_cancel = create_local_cancel},
     {.path = SERVICE "Cache", .caller = RPC_CALLER_USER, .on_unary = cache_unary},
     {.path = SERVICE "AsyncCache", .caller = RPC_CALLER_USER, .on_unary = async_cache_unary},
-    {.path = SERVICE "Load", .caller = RPC_CALLER_USER, .on_unary = load_unary},
-    {.path = SERVICE "RemoveBlock", .caller = RPC_CALLER_USER, .on_unary = remove_block_unary},
-    {.path = SERVICE "MoveBlock", .caller = RPC_CALLER_USER, .on_unary = move_block_unary},
+    {.path = SERVICE "Load",
+     .caller = RPC_CALLER_USER,
+     UNARY(alluxio__grpc__block__load, UNARY_CACHE, serve_load)},
+    {.path = SERVICE "RemoveBlock",
+     .caller = RPC_CALLER_USER,
+     UNARY(alluxio__grpc__block__remove_block, UNARY_DISK, serve_remove_block)},
+    {.path = SERVICE "MoveBlock",
+     .caller = RPC_CALLER_USER,
+     UNARY(alluxio__grpc__block__move_block, UNARY_DISK, serve_move_block)},
     {.path = SERVICE "ClearMetrics",
      .caller = RPC_CALLER_USER,
      .flags = RPC_METHOD_LOWER_CASE,
-     .on_unary = clear_metrics_unary},
-    {.path = SERVICE "FreeWorker", .caller = RPC_CALLER_USER, .on_unary = free_worker_unary},
+     UNARY(alluxio__grpc__block__clear_metrics, UNARY_DISK, serve_clear_metrics)},
+    {.path = SERVICE "FreeWorker",
+     .caller = RPC_CALLER_USER,
+     UNARY(alluxio__grpc__block__free_worker, UNARY_DISK, serve_free_worker)},
     {.path = NULL},
 };

@@ -11,7 +11,6 @@
 #include "worker/tasks/cache_task.h"
 
 #define COPY_BYTES (1u << 20)
-#define LOCATIONS_BYTES (1u << 20)
 
 struct reading {
     struct worker *worker;
@@ -158,21 +157,18 @@ enum alx_code content_read_elsewhere(struct worker *worker, struct remote_block 
     Alluxio__Grpc__Block__GetBlockInfoPRequest request =
         ALLUXIO__GRPC__BLOCK__GET_BLOCK_INFO_PREQUEST__INIT;
     uint64_t before = *taken_bytes;
-    struct arena *arena = arena_new(LOCATIONS_BYTES);
-    ProtobufCMessage *reply = NULL;
+    struct arena *arena;
+    const Alluxio__Grpc__Block__GetBlockInfoPResponse *reply;
     const Alluxio__Grpc__BlockInfo *info = NULL;
     enum alx_code code;
 
-    if (arena == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "reading a file: out of memory");
-    }
     request.has_blockid = true;
     request.blockid = (int64_t)block->block_id;
     code = master_client_call(
         master, "/alluxio.grpc.block.BlockMasterClientService/GetBlockInfo", &request.base,
-        &alluxio__grpc__block__get_block_info_presponse__descriptor, arena, &reply, err);
+        &alluxio__grpc__block__get_block_info_presponse__descriptor, &arena, &reply, err);
     if (code == ALX_OK) {
-        info = ((Alluxio__Grpc__Block__GetBlockInfoPResponse *)reply)->blockinfo;
+        info = reply->blockinfo;
         code =
             alx_fail(err, ALX_NOT_FOUND, "block %" PRIu64 " is on no live worker", block->block_id);
     }
@@ -227,5 +223,26 @@ enum alx_code content_read(struct worker *worker, const struct content *content,
         }
     }
     free(reading.buffer);
+    return code;
+}
+
+enum alx_code content_read_file(struct worker *worker, struct content content, const char *ufs_path,
+                                int64_t mount_id, uint64_t content_hash, struct alx_error *err)
+{
+    enum alx_code code = ALX_OK;
+
+    if (ufs_path != NULL) {
+        content.source = fetch_source_new(worker->fetcher, mount_id, ufs_path, content_hash);
+        code = content.source == NULL
+                   ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
+                   : store_obtain(worker->store, &content.facts, &content.file, err);
+    } else {
+        content.file = store_get(worker->store, content.facts.file_id);
+    }
+    if (code == ALX_OK) {
+        code = content_read(worker, &content, err);
+    }
+    store_put(content.file);
+    fetch_source_unref(content.source);
     return code;
 }

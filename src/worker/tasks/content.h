@@ -19,6 +19,12 @@ struct content {
 ALX_MUST_USE enum alx_code content_read(struct worker *worker, const struct content *content,
                                         struct alx_error *err);
 
+/* Like content_read(), but fill in the cache file and the source. @ufs_path is NULL if the file is
+ * not persisted. */
+ALX_MUST_USE enum alx_code content_read_file(struct worker *worker, struct content content,
+                                             const char *ufs_path, int64_t mount_id,
+                                             uint64_t content_hash, struct alx_error *err);
+
 #define CONTENT_CHECK_BYTES (4u << 20)
 
 /* Verify the ready pages of @file from @offset_bytes to @end_bytes, at most CONTENT_CHECK_BYTES.

@@ -647,7 +647,7 @@ static enum alx_code call_primary(struct master_link *link, const struct deadlin
     do {
         struct master_end *end = NULL;
 
-        if (backoff.attempts > 0) {
+        if (backoff.attempts > 0 && attempt->arena != NULL) {
             arena_reset(attempt->arena);
         }
         code = find_leader(link, deadline, &end, err);

@@ -26,7 +26,8 @@ void master_link_close(struct master_link *link);
 
 /* Make a unary call to the primary. UNAVAILABLE, CANCELLED and UNAUTHENTICATED are retried with
  * backoff, on another master if possible, until @deadline. The result is then UNAVAILABLE with the
- * last attempt's message. @arena is reset between attempts. */
+ * last attempt's message. @arena is reset between attempts. To discard the reply, pass NULL for
+ * @reply_type, @arena and @out_reply. */
 ALX_MUST_USE enum alx_code master_call(struct master_link *link, const struct deadline *deadline,
                                        const char *path, const ProtobufCMessage *message,
                                        const ProtobufCMessageDescriptor *reply_type,
