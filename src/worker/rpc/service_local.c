@@ -10,7 +10,9 @@
 #include "common/base/ids.h"
 #include "common/base/limits.h"
 #include "common/base/log.h"
+#include "common/base/messages.h"
 #include "worker/parts.h"
+#include "worker/rpc/inbox.h"
 #include "worker/rpc/services.h"
 
 /* --- OpenLocalBlock --- */
@@ -240,22 +242,10 @@ void open_local_cancel(void *service, struct rpc_call *call)
 
 /* --- CreateLocalBlock --- */
 
-struct create_item {
-    struct list_node link;
-    uint64_t block_id, reserve_bytes;
-    bool only_reserve, pin;
-    char medium[TIER_NAME_BYTES];
-};
-
 struct create_local {
     struct worker *worker;
     struct rpc_call *call;
-    pthread_mutex_t lock;
-    struct list_node items; /* in the call's arena */
-    bool half_closed, cancelled, running, ended;
-    struct alx_error refused; /* error of a rejected message */
-    struct pool_job job;
-    /* Used only by the job. */
+    struct inbox inbox;
     struct staging_file *file;
     uint64_t block_id;
     bool pin;
@@ -263,31 +253,23 @@ struct create_local {
 
 /* Always discard an uncommitted block. Clients set cleanup_on_failure=false only to move it to
  * Alluxio's UFS tier, which is not supported. */
-static void end_create(struct create_local *stream, const struct alx_error *error)
+static void end_create(struct inbox *inbox)
 {
-    staging_abort(stream->file);
-    stream->file = NULL;
-    (void)pthread_mutex_lock(&stream->lock);
-    stream->ended = true;
-    (void)pthread_mutex_unlock(&stream->lock);
-    if (error != NULL) {
-        rpc_call_fail(stream->call, error);
-    } else {
-        rpc_call_finish(stream->call);
-    }
+    staging_abort(container_of(inbox, struct create_local, inbox)->file);
 }
 
-static enum alx_code create_block(struct create_local *stream, const struct create_item *item,
+static enum alx_code create_block(struct create_local *stream,
+                                  const Alluxio__Grpc__Block__CreateLocalBlockRequest *wire,
                                   struct alx_error *err)
 {
     struct worker *worker = stream->worker;
     Alluxio__Grpc__Block__CreateLocalBlockResponse reply =
         ALLUXIO__GRPC__BLOCK__CREATE_LOCAL_BLOCK_RESPONSE__INIT;
     struct staging_options options = {
-        .id = item->block_id,
-        .reserve_bytes = item->reserve_bytes,
+        .id = (uint64_t)wire->block_id,
+        .reserve_bytes = (uint64_t)wire->space_to_reserve,
         .timeout_ms = worker_space_wait_ms(worker),
-        .medium = item->medium,
+        .medium = text_or_empty(wire->medium_type),
         .shared = true,
     };
     enum alx_code code;
@@ -295,8 +277,8 @@ static enum alx_code create_block(struct create_local *stream, const struct crea
     if (stream->file != NULL) {
         return alx_fail(err, ALX_INTERNAL, "CreateLocalBlock: one block a stream");
     }
-    if (store_has_block(worker->store, item->block_id)) {
-        return alx_fail(err, ALX_INTERNAL, "block %" PRIu64 " is cached already", item->block_id);
+    if (store_has_block(worker->store, options.id)) {
+        return alx_fail(err, ALX_INTERNAL, "block %" PRIu64 " is cached already", options.id);
     }
     code = staging_create(worker->store, &options, &stream->file, err);
     if (code == ALX_ALREADY_EXISTS) {
@@ -305,14 +287,15 @@ static enum alx_code create_block(struct create_local *stream, const struct crea
     if (code != ALX_OK) {
         return code;
     }
-    stream->block_id = item->block_id;
-    stream->pin = item->pin;
+    stream->block_id = options.id;
+    stream->pin = wire->pin_on_create;
     reply.path = (char *)(uintptr_t)staging_path(stream->file);
     rpc_call_send(stream->call, &reply.base);
     return ALX_OK;
 }
 
-static enum alx_code reserve_more(struct create_local *stream, const struct create_item *item,
+static enum alx_code reserve_more(struct create_local *stream,
+                                  const Alluxio__Grpc__Block__CreateLocalBlockRequest *wire,
                                   struct alx_error *err)
 {
     /* The reply must have no path, or the client fails. */
@@ -323,16 +306,17 @@ static enum alx_code reserve_more(struct create_local *stream, const struct crea
     if (stream->file == NULL) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "CreateLocalBlock: reserve before create");
     }
-    code = staging_reserve(stream->file, item->reserve_bytes, worker_space_wait_ms(stream->worker),
-                           err);
+    code = staging_reserve(stream->file, (uint64_t)wire->space_to_reserve,
+                           worker_space_wait_ms(stream->worker), err);
     if (code == ALX_OK) {
         rpc_call_send(stream->call, &reply.base);
     }
     return code;
 }
 
-static enum alx_code commit_created(struct create_local *stream, struct alx_error *err)
+static enum alx_code commit_created(struct inbox *inbox, struct alx_error *err)
 {
+    struct create_local *stream = container_of(inbox, struct create_local, inbox);
     struct worker *worker = stream->worker;
     /* A pin means that it will be persisted later, so sync it. */
     struct staging_commit commit = {
@@ -363,57 +347,25 @@ static enum alx_code commit_created(struct create_local *stream, struct alx_erro
     return code;
 }
 
-static void create_job(struct pool_job *job)
+static enum alx_code handle_create(struct inbox *inbox, struct rpc_bytes message,
+                                   struct alx_error *err)
 {
-    struct create_local *stream = container_of(job, struct create_local, job);
-    struct alx_error err = {0};
+    struct create_local *stream = container_of(inbox, struct create_local, inbox);
+    const Alluxio__Grpc__Block__CreateLocalBlockRequest *wire = (const void *)rpc_call_unpack(
+        stream->call, &alluxio__grpc__block__create_local_block_request__descriptor, message, err);
 
-    for (;;) {
-        struct list_node *node;
-        bool cancelled, half_closed;
-        enum alx_code code = ALX_OK;
-
-        (void)pthread_mutex_lock(&stream->lock);
-        node = list_pop_front(&stream->items);
-        cancelled = stream->cancelled;
-        half_closed = stream->half_closed;
-        err = stream->refused;
-        stream->running = node != NULL || cancelled || half_closed || err.code != ALX_OK;
-        (void)pthread_mutex_unlock(&stream->lock);
-        if (cancelled) {
-            code = alx_fail(&err, ALX_CANCELLED, "the writer went away");
-        } else if (err.code != ALX_OK) {
-            code = err.code;
-        } else if (node != NULL) {
-            const struct create_item *item = container_of(node, struct create_item, link);
-
-            code = item->only_reserve ? reserve_more(stream, item, &err)
-                                      : create_block(stream, item, &err);
-        } else if (half_closed) {
-            code = commit_created(stream, &err);
-            end_create(stream, code == ALX_OK ? NULL : &err);
-            return;
-        } else {
-            return;
-        }
-        if (code != ALX_OK) {
-            end_create(stream, &err);
-            return;
-        }
+    if (wire == NULL) {
+        return err->code;
     }
-}
-
-/* Start the job unless it is running, in which case it rechecks. Releases the lock. */
-static void run_create_and_unlock(struct create_local *stream)
-{
-    struct alx_error err = {0};
-    bool start = !stream->running && !stream->ended;
-
-    stream->running = stream->running || start;
-    (void)pthread_mutex_unlock(&stream->lock);
-    if (start && pool_submit(stream->worker->write_pool, &stream->job, &err) != ALX_OK) {
-        end_create(stream, &err);
+    if (wire->block_id < 0 || id_is_file((uint64_t)wire->block_id) || wire->space_to_reserve < 0 ||
+        (uint64_t)wire->space_to_reserve > LIMIT_BLOCK_BYTES ||
+        (wire->medium_type != NULL && strlen(wire->medium_type) >= TIER_NAME_BYTES)) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT,
+                        "CreateLocalBlock: block %" PRId64 ", %" PRId64 " bytes", wire->block_id,
+                        wire->space_to_reserve);
     }
+    return wire->only_reserve_space ? reserve_more(stream, wire, err)
+                                    : create_block(stream, wire, err);
 }
 
 void create_local_start(void *service, struct rpc_call *call)
@@ -426,87 +378,9 @@ void create_local_start(void *service, struct rpc_call *call)
     }
     stream->worker = service;
     stream->call = call;
-    stream->job.run = create_job;
-    list_init(&stream->items);
-    (void)pthread_mutex_init(&stream->lock, NULL); /* in the arena, so never destroyed */
-    rpc_call_set_state(call, stream);
-}
-
-static struct create_item *parse_item(struct rpc_call *call, struct rpc_bytes message,
-                                      struct alx_error *err)
-{
-    const Alluxio__Grpc__Block__CreateLocalBlockRequest *wire =
-        (const Alluxio__Grpc__Block__CreateLocalBlockRequest *)rpc_call_unpack(
-            call, &alluxio__grpc__block__create_local_block_request__descriptor, message, err);
-    struct create_item *item;
-
-    if (wire == NULL) {
-        return NULL;
-    }
-    if (wire->block_id < 0 || id_is_file((uint64_t)wire->block_id) || wire->space_to_reserve < 0 ||
-        (uint64_t)wire->space_to_reserve > LIMIT_BLOCK_BYTES ||
-        (wire->medium_type != NULL && strlen(wire->medium_type) >= TIER_NAME_BYTES)) {
-        (void)alx_fail(err, ALX_INVALID_ARGUMENT,
-                       "CreateLocalBlock: block %" PRId64 ", %" PRId64 " bytes", wire->block_id,
-                       wire->space_to_reserve);
-        return NULL;
-    }
-    item = arena_zalloc(rpc_call_arena(call), sizeof(*item));
-    if (item == NULL) {
-        (void)alx_fail(err, ALX_RESOURCE_EXHAUSTED, "CreateLocalBlock: too many requests");
-        return NULL;
-    }
-    list_init(&item->link);
-    item->block_id = (uint64_t)wire->block_id;
-    item->reserve_bytes = (uint64_t)wire->space_to_reserve;
-    item->only_reserve = wire->only_reserve_space;
-    item->pin = wire->pin_on_create;
-    if (wire->medium_type != NULL) {
-        memcpy(item->medium, wire->medium_type, strlen(wire->medium_type));
-    }
-    return item;
-}
-
-void create_local_message(void *service, struct rpc_call *call, struct rpc_bytes message)
-{
-    struct create_local *stream = rpc_call_state(call);
-    struct alx_error err = {0};
-    struct create_item *item;
-
-    (void)service;
-    if (stream == NULL) {
-        return;
-    }
-    item = parse_item(call, message, &err);
-    (void)pthread_mutex_lock(&stream->lock);
-    if (item != NULL) {
-        list_push_back(&stream->items, &item->link);
-    } else if (stream->refused.code == ALX_OK) {
-        stream->refused = err;
-    }
-    run_create_and_unlock(stream);
-}
-
-void create_local_half_close(void *service, struct rpc_call *call)
-{
-    struct create_local *stream = rpc_call_state(call);
-
-    (void)service;
-    if (stream != NULL) {
-        (void)pthread_mutex_lock(&stream->lock);
-        stream->half_closed = true;
-        run_create_and_unlock(stream);
-    }
-}
-
-void create_local_cancel(void *service, struct rpc_call *call)
-{
-    struct create_local *stream = rpc_call_state(call);
-
-    (void)service;
-    if (stream != NULL) {
-        (void)pthread_mutex_lock(&stream->lock);
-        stream->cancelled = true;
-        run_create_and_unlock(stream);
-    }
+    stream->inbox = (struct inbox){.process = handle_create,
+                                   .finish = commit_created,
+                                   .clean_up = end_create,
+                                   .pool = stream->worker->write_pool};
+    inbox_start(&stream->inbox, call);
 }

@@ -11,6 +11,7 @@
 #include "common/base/messages.h"
 #include "common/base/path.h"
 #include "worker/parts.h"
+#include "worker/rpc/inbox.h"
 #include "worker/rpc/services.h"
 #include "worker/tasks/cache_task.h"
 
@@ -427,9 +428,9 @@ const struct rpc_method block_worker_methods[] = {
      .caller = RPC_CALLER_USER,
      .flags = RPC_METHOD_MANUAL_WINDOW,
      .on_start = write_block_start,
-     .on_message = write_block_message,
-     .on_half_close = write_block_half_close,
-     .on_cancel = write_block_cancel},
+     .on_message = inbox_on_message,
+     .on_half_close = inbox_on_half_close,
+     .on_cancel = inbox_on_cancel},
     {.path = SERVICE "OpenLocalBlock",
      .caller = RPC_CALLER_USER,
      .on_start = open_local_start,
@@ -438,10 +439,11 @@ const struct rpc_method block_worker_methods[] = {
      .on_cancel = open_local_cancel},
     {.path = SERVICE "CreateLocalBlock",
      .caller = RPC_CALLER_USER,
+     .flags = RPC_METHOD_MANUAL_WINDOW,
      .on_start = create_local_start,
-     .on_message = create_local_message,
-     .on_half_close = create_local_half_close,
-     .on_cancel = create_local_cancel},
+     .on_message = inbox_on_message,
+     .on_half_close = inbox_on_half_close,
+     .on_cancel = inbox_on_cancel},
     {.path = SERVICE "Cache", .caller = RPC_CALLER_USER, .on_unary = cache_unary},
     {.path = SERVICE "AsyncCache", .caller = RPC_CALLER_USER, .on_unary = async_cache_unary},
     {.path = SERVICE "Load",

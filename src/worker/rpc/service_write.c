@@ -1,11 +1,9 @@
-/* WriteBlock. The loop copies messages into a queue. One job at a time drains it and returns flow
- * control credit. The job runs in the write pool, or for a UFS file in its mount's pool. Only the
- * job touches the target and ends the call.
+/* WriteBlock. The messages are processed (inbox.h) in the write pool, or for a UFS file in its
+ * mount's pool.
  *
  * See ufs_file.h for how UFS files are written. */
 #include <errno.h>
 #include <inttypes.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,18 +17,12 @@
 #include "common/base/path.h"
 #include "common/base/times.h"
 #include "worker/parts.h"
+#include "worker/rpc/inbox.h"
 #include "worker/rpc/services.h"
 #include "worker/rpc/whole_file.h"
 #include "worker/tasks/ufs_file.h"
 
 #define COPY_BYTES (1u << 20)
-#define CREDIT_BYTES (16u << 10) /* smallest credit worth waking the loop; below any window */
-
-struct write_item {
-    struct list_node link;
-    size_t length_bytes; /* message size, for flow control */
-    uint8_t message[];
-};
 
 enum write_target { TARGET_NONE, TARGET_BLOCK, TARGET_UFS_FILE, TARGET_UFS_BLOCK, TARGET_FILE };
 
@@ -38,18 +30,8 @@ enum write_target { TARGET_NONE, TARGET_BLOCK, TARGET_UFS_FILE, TARGET_UFS_BLOCK
 struct write_stream {
     struct worker *worker;
     struct rpc_call *call;
-    pthread_mutex_t lock;
-    struct list_node items;
-    bool half_closed, cancelled, failed_memory;
-    bool running; /* the job is submitted or runs */
-    bool ended;
-    struct pool *pool; /* switches to the mount's pool once the UFS is known */
-    struct pool_job job;
-
-    /* Used only by the job. */
-    size_t handled_bytes; /* processed, but not yet credited to the window */
+    struct inbox inbox;
     bool begun, may_fall_back;
-    bool reprocess; /* process the message again in the mount's pool */
     int64_t fall_back_mount_id;
     enum write_target target;
     uint64_t block_id;
@@ -353,7 +335,7 @@ static enum alx_code handle_chunk(struct write_stream *stream, ProtobufCBinaryDa
         if (code == ALX_RESOURCE_EXHAUSTED && stream->may_fall_back) {
             alx_error_clear(err);
             /* The whole chunk is written again, including any part already written. */
-            stream->reprocess = true;
+            stream->inbox.again = true; /* in the mount's pool */
             return fall_back(stream, stream->fall_back_mount_id, err);
         }
         stream->written_bytes += code == ALX_OK ? data.len : 0;
@@ -380,12 +362,12 @@ static enum alx_code handle_chunk(struct write_stream *stream, ProtobufCBinaryDa
     return code;
 }
 
-static enum alx_code handle_message(struct write_stream *stream, struct write_item *item,
+static enum alx_code handle_message(struct inbox *inbox, struct rpc_bytes bytes,
                                     struct alx_error *err)
 {
-    struct rpc_bytes bytes = {.data = item->message, .length_bytes = item->length_bytes};
+    struct write_stream *stream = container_of(inbox, struct write_stream, inbox);
     /* Do not use the call's arena, which only grows; a block has many messages. */
-    struct arena *arena = arena_new(2 * item->length_bytes + 65536);
+    struct arena *arena = arena_new(2 * bytes.length_bytes + 65536);
     Alluxio__Grpc__Block__WriteRequest *wire =
         arena == NULL ? NULL
                       : alluxio__grpc__block__write_request__unpack(arena_protobuf(arena),
@@ -404,6 +386,9 @@ static enum alx_code handle_message(struct write_stream *stream, struct write_it
         code = alx_fail(err, ALX_INVALID_ARGUMENT, "WriteRequest: neither command nor chunk");
     }
     arena_free(arena);
+    if (stream->ufs.mount != NULL) {
+        inbox->pool = mount_pool(stream->ufs.mount);
+    }
     return code;
 }
 
@@ -453,131 +438,29 @@ static enum alx_code finish_ufs(struct write_stream *stream, struct alx_error *e
     return code;
 }
 
-static void drop_target(struct write_stream *stream)
+static enum alx_code finish_write(struct inbox *inbox, struct alx_error *err)
 {
+    struct write_stream *stream = container_of(inbox, struct write_stream, inbox);
+
+    if (stream->target == TARGET_NONE || stream->target == TARGET_FILE) {
+        return ALX_OK; /* end_write() reports the file to the masters */
+    }
+    return stream->target == TARGET_BLOCK ? finish_block(stream, err) : finish_ufs(stream, err);
+}
+
+static void end_write(struct inbox *inbox)
+{
+    struct write_stream *stream = container_of(inbox, struct write_stream, inbox);
+
     if (stream->block != NULL) {
         metric_add(stream->worker->metrics.blocks_cancelled, 1);
     }
     whole_file_close(stream->file);
-    stream->file = NULL;
     block_writer_abort(stream->block);
-    stream->block = NULL;
     ufs_file_deinit(&stream->ufs);
-}
-
-static void end_write(struct write_stream *stream, enum alx_code code,
-                      const struct alx_error *error)
-{
-    struct list_node items;
-
-    list_init(&items);
-    drop_target(stream);
     metric_add(stream->worker->metrics.active_writes, -1);
     worker_write_end(stream->worker);
-    (void)pthread_mutex_lock(&stream->lock);
-    stream->ended = true;
-    list_splice_back(&items, &stream->items);
-    (void)pthread_mutex_unlock(&stream->lock);
-    for (struct list_node *at = list_pop_front(&items); at != NULL; at = list_pop_front(&items)) {
-        free(container_of(at, struct write_item, link));
-    }
-    /* Must come last: the stream is in the call's arena. */
-    if (code == ALX_OK) {
-        rpc_call_finish(stream->call);
-    } else {
-        rpc_call_fail(stream->call, error);
-    }
 }
-
-/* --- The job --- */
-
-/* Submit the job. The caller has set @running, so @pool is stable until the job has run. */
-static void submit_job(struct write_stream *stream)
-{
-    struct alx_error err = {0};
-
-    if (pool_submit(stream->pool, &stream->job, &err) != ALX_OK) {
-        end_write(stream, err.code, &err);
-    }
-}
-
-/* Process a message, then free it or requeue it for the next run. */
-static enum alx_code process_item(struct write_stream *stream, struct write_item *item,
-                                  struct alx_error *err)
-{
-    enum alx_code code = handle_message(stream, item, err);
-
-    if (code == ALX_OK && stream->reprocess) {
-        stream->reprocess = false;
-        (void)pthread_mutex_lock(&stream->lock);
-        list_push_front(&stream->items, &item->link);
-        (void)pthread_mutex_unlock(&stream->lock);
-        return ALX_OK;
-    }
-    stream->handled_bytes += item->length_bytes;
-    if (code == ALX_OK && stream->handled_bytes >= CREDIT_BYTES) {
-        rpc_call_consume(stream->call, stream->handled_bytes);
-        stream->handled_bytes = 0;
-    }
-    free(item);
-    return code;
-}
-
-/* Process one message per run, so that streams share the threads fairly. */
-static void run_job(struct pool_job *job)
-{
-    struct write_stream *stream = container_of(job, struct write_stream, job);
-    struct list_node *node;
-    struct alx_error err = {0};
-    enum alx_code code = ALX_OK;
-    bool cancelled, half_closed, no_memory, more;
-
-    (void)pthread_mutex_lock(&stream->lock);
-    cancelled = stream->cancelled;
-    no_memory = stream->failed_memory;
-    node = cancelled || no_memory ? NULL : list_pop_front(&stream->items);
-    half_closed = stream->half_closed;
-    (void)pthread_mutex_unlock(&stream->lock);
-    if (cancelled) {
-        code = alx_fail(&err, ALX_CANCELLED, "the writer went away");
-    } else if (no_memory) {
-        code = alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "WriteBlock: out of memory");
-    } else if (node != NULL) {
-        code = process_item(stream, container_of(node, struct write_item, link), &err);
-    } else if (half_closed) {
-        code = stream->target == TARGET_BLOCK ? finish_block(stream, &err)
-               : stream->target == TARGET_NONE || stream->target == TARGET_FILE
-                   ? ALX_OK /* drop_target() reports the file to the masters */
-                   : finish_ufs(stream, &err);
-        end_write(stream, code, &err);
-        return;
-    }
-    if (code != ALX_OK) {
-        end_write(stream, code, &err);
-        return;
-    }
-    (void)pthread_mutex_lock(&stream->lock);
-    more = !list_empty(&stream->items) || stream->half_closed || stream->cancelled ||
-           stream->failed_memory;
-    stream->running = more;
-    stream->pool = stream->ufs.mount != NULL ? mount_pool(stream->ufs.mount) : stream->pool;
-    (void)pthread_mutex_unlock(&stream->lock);
-    if (more) {
-        submit_job(stream);
-    }
-}
-
-/* Return true if the caller must submit the job. Requires the lock. */
-static bool need_job_locked(struct write_stream *stream)
-{
-    if (stream->running || stream->ended) {
-        return false;
-    }
-    stream->running = true;
-    return true;
-}
-
-/* --- Callbacks, on the call's loop --- */
 
 void write_block_start(void *service, struct rpc_call *call)
 {
@@ -595,73 +478,10 @@ void write_block_start(void *service, struct rpc_call *call)
     }
     stream->worker = stream->ufs.worker = worker;
     stream->call = call;
-    stream->pool = worker->write_pool;
-    stream->job.run = run_job;
-    list_init(&stream->items);
-    (void)pthread_mutex_init(&stream->lock, NULL); /* in the arena, so never destroyed */
+    stream->inbox = (struct inbox){.process = handle_message,
+                                   .finish = finish_write,
+                                   .clean_up = end_write,
+                                   .pool = worker->write_pool};
     metric_add(worker->metrics.active_writes, 1);
-    rpc_call_set_state(call, stream);
-}
-
-void write_block_message(void *service, struct rpc_call *call, struct rpc_bytes message)
-{
-    struct write_stream *stream = rpc_call_state(call);
-    struct write_item *item;
-    bool start;
-
-    (void)service;
-    if (stream == NULL) {
-        return;
-    }
-    item = malloc(sizeof(*item) + message.length_bytes);
-    if (item != NULL) {
-        list_init(&item->link);
-        item->length_bytes = message.length_bytes;
-        memcpy(item->message, message.data, message.length_bytes);
-    }
-    (void)pthread_mutex_lock(&stream->lock);
-    if (stream->ended) {
-        free(item);
-    } else if (item != NULL) {
-        list_push_back(&stream->items, &item->link);
-    } else {
-        stream->failed_memory = true;
-    }
-    start = need_job_locked(stream);
-    (void)pthread_mutex_unlock(&stream->lock);
-    if (start) {
-        submit_job(stream);
-    }
-}
-
-static void end_input(struct rpc_call *call, bool cancelled)
-{
-    struct write_stream *stream = rpc_call_state(call);
-    bool start;
-
-    if (stream == NULL) {
-        return;
-    }
-    (void)pthread_mutex_lock(&stream->lock);
-    stream->half_closed = stream->half_closed || !cancelled;
-    /* Treat an abandoned call as cancelled: the client may have rewritten the file through another
-     * worker. */
-    stream->cancelled = stream->cancelled || cancelled || rpc_call_abandoned(call);
-    start = need_job_locked(stream);
-    (void)pthread_mutex_unlock(&stream->lock);
-    if (start) {
-        submit_job(stream);
-    }
-}
-
-void write_block_half_close(void *service, struct rpc_call *call)
-{
-    (void)service;
-    end_input(call, false);
-}
-
-void write_block_cancel(void *service, struct rpc_call *call)
-{
-    (void)service;
-    end_input(call, true);
+    inbox_start(&stream->inbox, call);
 }

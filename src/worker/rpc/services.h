@@ -50,9 +50,6 @@ void read_block_cancel(void *service, struct rpc_call *call);
 
 /* WriteBlock */
 void write_block_start(void *service, struct rpc_call *call);
-void write_block_message(void *service, struct rpc_call *call, struct rpc_bytes message);
-void write_block_half_close(void *service, struct rpc_call *call);
-void write_block_cancel(void *service, struct rpc_call *call);
 
 /* OpenLocalBlock, CreateLocalBlock */
 void open_local_start(void *service, struct rpc_call *call);
@@ -60,8 +57,5 @@ void open_local_message(void *service, struct rpc_call *call, struct rpc_bytes m
 void open_local_half_close(void *service, struct rpc_call *call);
 void open_local_cancel(void *service, struct rpc_call *call);
 void create_local_start(void *service, struct rpc_call *call);
-void create_local_message(void *service, struct rpc_call *call, struct rpc_bytes message);
-void create_local_half_close(void *service, struct rpc_call *call);
-void create_local_cancel(void *service, struct rpc_call *call);
 
 #endif
