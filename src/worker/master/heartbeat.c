@@ -103,9 +103,11 @@ static const char *master_name(const struct session *session)
     return master_name_at(master_client_link(session->options.client), session->master);
 }
 
-static struct messages *messages_new(struct session *session)
+/* The caller frees the arena, which is NULL if out of memory. */
+static struct messages messages_new(struct session *session)
 {
-    return messages_begin(session->options.store, session->options.address);
+    return (struct messages){arena_new(MESSAGES_ARENA_BYTES), session->options.store,
+                             session->options.address};
 }
 
 /* --- Registration --- */
@@ -124,8 +126,8 @@ static enum alx_code get_worker_id(struct session *session, struct messages *mes
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "GetWorkerId: out of memory");
     }
     code = call_master(session, SERVICE "GetWorkerId", &request.base,
-                       &alluxio__grpc__block__get_worker_id_presponse__descriptor,
-                       messages_arena(messages), &message, err);
+                       &alluxio__grpc__block__get_worker_id_presponse__descriptor, messages->arena,
+                       &message, err);
     if (code == ALX_OK) {
         reply = (Alluxio__Grpc__Block__GetWorkerIdPResponse *)message;
         master_client_set_worker_id(session->options.client, reply->workerid);
@@ -158,7 +160,7 @@ static enum alx_code request_lease(struct session *session, struct messages *mes
         enum alx_code code =
             call_master(session, SERVICE "RequestRegisterLease", &request.base,
                         &alluxio__grpc__block__get_register_lease_presponse__descriptor,
-                        messages_arena(messages), &message, err);
+                        messages->arena, &message, err);
 
         if (code != ALX_OK ||
             ((Alluxio__Grpc__Block__GetRegisterLeasePResponse *)message)->allowed) {
@@ -235,22 +237,22 @@ static enum alx_code register_once(struct session *session, struct messages *mes
     }
     return call_master(session, SERVICE "RegisterWorker", message,
                        &alluxio__grpc__block__register_worker_presponse__descriptor,
-                       messages_arena(messages), &reply, err);
+                       messages->arena, &reply, err);
 }
 
 static enum alx_code register_worker(struct session *session, struct alx_error *err)
 {
-    struct messages *messages = messages_new(session);
+    struct messages messages = messages_new(session);
     struct block_list blocks = {0};
     struct map changes;
     enum alx_code code;
 
     session->joined = false;
     session->last_version = store_last_version(session->options.store);
-    if (messages == NULL) {
+    if (messages.arena == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "registering: out of memory");
     }
-    code = get_worker_id(session, messages, err);
+    code = get_worker_id(session, &messages, err);
     if (code == ALX_OK) {
         /* The full block list supersedes pending changes. Later changes are recorded again. */
         changes = report_take(session->options.report, session->master);
@@ -261,20 +263,20 @@ static enum alx_code register_worker(struct session *session, struct alx_error *
                    : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "listing the blocks: out of memory");
     }
     if (code == ALX_OK) {
-        code = request_lease(session, messages, blocks.count, err);
+        code = request_lease(session, &messages, blocks.count, err);
     }
     if (code == ALX_OK) {
         code = conf_bool(session->options.conf, CONF_ALLUXIO_WORKER_REGISTER_STREAM_ENABLED)
-                   ? register_by_stream(session, messages, &blocks, err)
-                   : register_once(session, messages, &blocks, err);
+                   ? register_by_stream(session, &messages, &blocks, err)
+                   : register_once(session, &messages, &blocks, err);
     }
     if (code == ALX_OK) {
         LOG_INFO("event=registered master=%s worker_id=%" PRId64 " blocks=%zu",
                  master_name(session), master_client_worker_id(session->options.client),
                  blocks.count);
     }
-    block_list_deinit(&blocks);
-    messages_end(messages);
+    free(blocks.entries);
+    arena_free(messages.arena);
     return code;
 }
 
@@ -353,7 +355,7 @@ static uint64_t largest_directory_bytes(struct store *store)
 
 static enum alx_code send_heartbeat(struct session *session, struct alx_error *err)
 {
-    struct messages *messages = messages_new(session);
+    struct messages messages = messages_new(session);
     struct map changes;
     Alluxio__Grpc__Block__BlockHeartbeatPRequest *request = NULL;
     ProtobufCMessage *reply = NULL;
@@ -366,8 +368,8 @@ static enum alx_code send_heartbeat(struct session *session, struct alx_error *e
 
     store_report_writing(session->options.store);
     changes = report_take(session->options.report, session->master);
-    if (messages != NULL) {
-        request = messages_heartbeat(messages, master_client_worker_id(session->options.client),
+    if (messages.arena != NULL) {
+        request = messages_heartbeat(&messages, master_client_worker_id(session->options.client),
                                      &changes, session->configuration, session->metrics);
     }
     if (report_overflowed(session->options.report, session->master)) {
@@ -386,7 +388,7 @@ static enum alx_code send_heartbeat(struct session *session, struct alx_error *e
         request->directorybytes = largest_directory_bytes(session->options.store);
         code = call_master(session, SERVICE "BlockHeartbeat", &request->base,
                            &alluxio__grpc__block__block_heartbeat_presponse__descriptor,
-                           messages_arena(messages), &reply, err);
+                           messages.arena, &reply, err);
         metric_record_ns(session->beat_time, clock_elapsed(clock_mono_ns(clock_real()), began_ns));
     }
     if (code == ALX_OK) {
@@ -404,7 +406,7 @@ static enum alx_code send_heartbeat(struct session *session, struct alx_error *e
     } else {
         report_put_back(session->options.report, session->master, &changes);
     }
-    messages_end(messages);
+    arena_free(messages.arena);
     return code;
 }
 
@@ -635,7 +637,8 @@ static uint32_t interval_ms(const struct session *session)
     return ms <= 0 ? 1 : (uint32_t)ms;
 }
 
-static void run_beats(struct session *session, bool *out_stop)
+/* Send heartbeats. Return true to register again, and false to stop. */
+static bool run_beats(struct session *session)
 {
     uint32_t delay_ms;
     struct alx_error err = {0};
@@ -652,8 +655,7 @@ static void run_beats(struct session *session, bool *out_stop)
         }
         if (code == ALX_NOT_FOUND) {
             LOG_INFO("event=registers_again reason=\"%s\"", log_text(err.message));
-            *out_stop = false;
-            return;
+            return true;
         }
         if (code == ALX_OK) {
             note_contact(session);
@@ -663,16 +665,14 @@ static void run_beats(struct session *session, bool *out_stop)
             }
             unavailable = false;
         } else if (check_timeout(session, &err)) {
-            *out_stop = true;
-            return;
+            return false;
         } else if (!unavailable) {
             LOG_WARN("event=heartbeat_failed code=%s error=\"%s\" action=serve_and_retry",
                      alx_code_name((int)err.code), log_text(err.message));
             unavailable = true;
         }
         if (!pause_ms(session, delay_ms)) {
-            *out_stop = true;
-            return;
+            return false;
         }
     }
 }
@@ -681,16 +681,16 @@ static void *run_thread(void *arg)
 {
     struct session *session = arg;
     struct alx_error err = {0};
-    bool stop = false;
+    bool again = true;
 
     (void)pthread_setname_np(pthread_self(), "heartbeat"); /* only for debugging */
     note_contact(session);
-    while (!stop && run_registration(session)) {
+    while (again && run_registration(session)) {
         /* Fetch the pin list first, since eviction waits for it. */
         if (fetch_pins(session, &err) != ALX_OK) {
             LOG_WARN("event=pin_list_failed error=\"%s\" action=retry", log_text(err.message));
         }
-        run_beats(session, &stop);
+        again = run_beats(session);
     }
     return NULL;
 }

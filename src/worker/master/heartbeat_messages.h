@@ -6,12 +6,14 @@
 #include "worker/master/heartbeat.h"
 #include "worker/master/metrics_report.h"
 
-struct messages;
+#define MESSAGES_ARENA_BYTES (1u << 30) /* millions of block ids */
 
-/* The builders return NULL if out of memory. Their results live until messages_end(). */
-struct messages *messages_begin(struct store *store, const struct worker_address *address);
-void messages_end(struct messages *messages); /* NULL is a no-op */
-struct arena *messages_arena(struct messages *messages);
+/* The builders return NULL if out of memory. Their results live in @arena. */
+struct messages {
+    struct arena *arena;
+    struct store *store;
+    const struct worker_address *address;
+};
 
 Alluxio__Grpc__WorkerNetAddress *messages_address(struct messages *messages);
 
@@ -21,12 +23,11 @@ struct block_entry {
     const struct tier_dir *dir;
 };
 struct block_list {
-    struct block_entry *entries;
+    struct block_entry *entries; /* the caller frees it */
     size_t count, capacity;
     bool failed;
 };
 ALX_MUST_USE bool block_list_fill(struct block_list *list, struct store *store);
-void block_list_deinit(struct block_list *list);
 
 /* With @first, include the tiers, sizes and configuration, by which the master recognizes the first
  * message. */

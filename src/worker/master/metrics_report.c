@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/messages.h"
 #include "common/metrics/metrics.h"
 
 #define REPORTED_MAX 2176u /* the fixed ones, three per UFS and four per dataset */
@@ -119,14 +120,13 @@ static const char *find_tag(const char *name, const char **out_key)
  * tag. */
 static Alluxio__Grpc__Metric *build_metric(struct arena *arena, const struct reported *entry)
 {
-    Alluxio__Grpc__Metric *metric = arena_alloc(arena, sizeof(*metric));
+    Alluxio__Grpc__Metric *metric = message_new(arena, &alluxio__grpc__metric__descriptor);
     const char *short_name = strchr(entry->name, '.') + 1, *key = NULL;
     const char *tag = find_tag(short_name, &key);
 
     if (metric == NULL) {
         return NULL;
     }
-    alluxio__grpc__metric__init(metric);
     metric->instance = (char *)(uintptr_t) "Worker";
     metric->metrictype = is_policy(entry->name) ? ALLUXIO__GRPC__METRIC_TYPE__GAUGE
                                                 : ALLUXIO__GRPC__METRIC_TYPE__COUNTER;
@@ -135,20 +135,14 @@ static Alluxio__Grpc__Metric *build_metric(struct arena *arena, const struct rep
     metric->name = arena_strndup(arena, short_name,
                                  tag == NULL ? strlen(short_name) : (size_t)(tag - short_name));
     if (metric->name != NULL && tag != NULL) {
-        Alluxio__Grpc__Metric__TagsEntry *pair = arena_alloc(arena, sizeof(*pair));
+        Alluxio__Grpc__Metric__TagsEntry *pair = MESSAGE_APPEND(
+            arena, metric->tags, metric->n_tags, &alluxio__grpc__metric__tags_entry__descriptor);
 
-        metric->tags = arena_alloc(arena, sizeof(*metric->tags));
-        if (pair == NULL || metric->tags == NULL) {
+        if (pair == NULL) {
             return NULL;
         }
-        alluxio__grpc__metric__tags_entry__init(pair);
         pair->key = (char *)(uintptr_t)key;
-        pair->value = arena_strdup(arena, strchr(tag, ':') + 1);
-        if (pair->value == NULL) {
-            return NULL;
-        }
-        metric->tags[0] = pair;
-        metric->n_tags = 1;
+        pair->value = strchr(tag, ':') + 1; /* the entry outlives the message */
     }
     return metric->name == NULL ? NULL : metric;
 }
