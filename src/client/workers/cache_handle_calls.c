@@ -106,17 +106,15 @@ enum alx_code cache_handle_read_again(struct cache_handle_client *client,
     struct exchange exchange = {.request = {.op = CACHE_HANDLE_READ_AGAIN},
                                 .path = digits,
                                 .path_bytes = count * CACHE_HANDLE_ID_DIGITS};
-    struct cache_handle_conn *conn = NULL;
     enum alx_code code;
 
     ALX_ASSERT(count <= CACHE_HANDLE_READ_AGAIN_MAX);
     for (size_t i = 0; i < count; i++) {
         cache_handle_put_id(digits + i * CACHE_HANDLE_ID_DIGITS, file_ids[i]);
     }
-    code = cache_handle_exchange_any(client, deadline, &exchange, &conn, err);
+    code = cache_handle_exchange_any(client, deadline, &exchange, NULL, err);
     if (code == ALX_OK) {
         *out_broken = (exchange.reply.flags & CACHE_HANDLE_BROKEN) != 0;
-        cache_handle_conn_unref(conn);
     }
     return code;
 }
@@ -128,13 +126,8 @@ enum alx_code cache_handle_prefetch(struct cache_handle_client *client,
     struct exchange exchange = {.request = {.op = CACHE_HANDLE_PREFETCH, .mount_id = mount_id},
                                 .path = files,
                                 .path_bytes = files_bytes};
-    struct cache_handle_conn *conn = NULL;
-    enum alx_code code = cache_handle_exchange_any(client, deadline, &exchange, &conn, err);
 
-    if (code == ALX_OK) {
-        cache_handle_conn_unref(conn);
-    }
-    return code;
+    return cache_handle_exchange_any(client, deadline, &exchange, NULL, err);
 }
 
 enum alx_code cache_handle_open_many(struct cache_handle_client *client,
@@ -213,25 +206,36 @@ enum alx_code cache_handle_reclaim(struct cache_handle_client *client,
     return ALX_OK;
 }
 
+/* Make a request whose reply is a handle with one descriptor. */
+static enum alx_code request_fd(struct cache_handle_client *client, const struct deadline *deadline,
+                                struct exchange *exchange, struct cache_handle *handle,
+                                struct alx_error *err)
+{
+    struct cache_handle got = {.fd = -1};
+    enum alx_code code = cache_handle_exchange_any(client, deadline, exchange, &got.conn, err);
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    got.id = exchange->reply.cache_handle_id;
+    if (exchange->fd_count != 1) {
+        cache_handle_close_fds(exchange);
+        cache_handle_close(&got);
+        return alx_fail(err, ALX_INTERNAL,
+                        "the local worker sent a cache handle without a descriptor");
+    }
+    got.fd = exchange->fds[0];
+    *handle = got;
+    return ALX_OK;
+}
+
 enum alx_code cache_handle_departures(struct cache_handle_client *client,
                                       const struct deadline *deadline, struct cache_handle *handle,
                                       struct alx_error *err)
 {
     struct exchange exchange = {.request = {.op = CACHE_HANDLE_DEPARTURES}};
-    struct cache_handle opened = {.fd = -1};
-    enum alx_code code = cache_handle_exchange_any(client, deadline, &exchange, &opened.conn, err);
 
-    if (code != ALX_OK) {
-        return code;
-    }
-    if (exchange.fd_count != 1) {
-        cache_handle_close_fds(&exchange);
-        cache_handle_close(&opened);
-        return alx_fail(err, ALX_INTERNAL, "the local worker does not report evictions");
-    }
-    handle->conn = opened.conn;
-    handle->fd = exchange.fds[0];
-    return ALX_OK;
+    return request_fd(client, deadline, &exchange, handle, err);
 }
 
 enum alx_code cache_handle_create(struct cache_handle_client *client,
@@ -240,27 +244,8 @@ enum alx_code cache_handle_create(struct cache_handle_client *client,
                                   struct alx_error *err)
 {
     struct exchange exchange = start_create(file);
-    struct cache_handle created = {.fd = -1};
-    enum alx_code code = cache_handle_exchange_any(client, deadline, &exchange, &created.conn, err);
 
-    if (code != ALX_OK) {
-        return code;
-    }
-    created.id = exchange.reply.cache_handle_id;
-    if (exchange.fd_count != 1) {
-        cache_handle_close_fds(&exchange);
-        cache_handle_close(&created);
-        return alx_fail(err, ALX_INTERNAL,
-                        "the local worker sent a cache handle without a descriptor");
-    }
-    handle->conn = created.conn;
-    handle->id = created.id;
-    handle->fd = exchange.fds[0];
-    handle->map = NULL;
-    handle->map_bytes = 0;
-    handle->page_bytes = 0;
-    atomic_init(&handle->complete, false);
-    return ALX_OK;
+    return request_fd(client, deadline, &exchange, handle, err);
 }
 
 enum alx_code cache_handle_fetch(struct cache_handle *handle, const struct deadline *deadline,

@@ -722,14 +722,14 @@ enum alx_code cache_handle_exchange_any(struct cache_handle_client *client,
             code = exchange_on(conn, deadline, exchange, err);
         }
         (void)pthread_mutex_unlock(&conn->lock);
-        if (code == ALX_OK) {
+        if (code == ALX_OK && out_conn != NULL) {
             *out_conn = conn; /* the handle gets the reference */
             return ALX_OK;
         }
         bool dead = atomic_load(&conn->dead);
 
         cache_handle_conn_unref(conn);
-        if (!dead || attempt > 0) {
+        if (code == ALX_OK || !dead || attempt > 0) {
             return code;
         }
     }

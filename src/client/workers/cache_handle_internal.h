@@ -46,7 +46,7 @@ struct exchange {
     size_t fd_count;
 };
 
-/* Make a request on any connection. *out_conn is that connection, with a reference. */
+/* Make a request on any connection. *out_conn, if wanted, is that connection, with a reference. */
 ALX_MUST_USE enum alx_code cache_handle_exchange_any(struct cache_handle_client *client,
                                                      const struct deadline *deadline,
                                                      struct exchange *exchange,

@@ -71,7 +71,8 @@ struct cache_handle_server {
     pthread_t thread;
     atomic_bool stopping;
     struct cache_handle_connection **connections;
-    unsigned connection_count, connection_capacity;
+    unsigned connection_count;
+    size_t connection_capacity;
     pthread_mutex_t lock; /* protects the rest */
     pthread_cond_t idle;
     unsigned jobs;
@@ -94,11 +95,6 @@ void cache_handle_send_reply(struct cache_handle_connection *connection,
                              const int *fds);
 void cache_handle_reply_fail(struct cache_handle_connection *connection, enum alx_code code,
                              const char *text);
-void cache_handle_reply_error(struct cache_handle_connection *connection,
-                              const struct alx_error *error);
-/* Allocate a handle and count it in the metrics. */
-struct cache_handle *cache_handle_take(struct cache_handle_connection *connection,
-                                       struct alx_error *err);
 /* Take a handle of a complete file and build the OPEN reply. The caller receives a use of
  * handle->file, to hold while it needs *out_fd. Return NULL if that would block. */
 struct cache_handle *cache_handle_take_complete(struct cache_handle_connection *connection,

@@ -79,21 +79,11 @@ void cache_handle_send_reply(struct cache_handle_connection *connection,
     }
 }
 
-void cache_handle_reply_error(struct cache_handle_connection *connection,
-                              const struct alx_error *error)
-{
-    struct cache_handle_reply reply = {.code = (uint32_t)error->code};
-
-    cache_handle_send_reply(connection, &reply, error->message, NULL);
-}
-
 void cache_handle_reply_fail(struct cache_handle_connection *connection, enum alx_code code,
                              const char *text)
 {
-    struct alx_error err = {0};
-
-    (void)alx_fail(&err, code, "%s", text);
-    cache_handle_reply_error(connection, &err);
+    cache_handle_send_reply(connection, &(struct cache_handle_reply){.code = (uint32_t)code}, text,
+                            NULL);
 }
 
 void cache_handle_release(struct cache_handle_connection *connection, struct cache_handle *handle)
@@ -118,19 +108,7 @@ void cache_handle_release(struct cache_handle_connection *connection, struct cac
     handle->file = NULL;
     handle->staging = NULL;
     handle->source = NULL;
-    metric_add(connection->server->worker->metrics.handles_now, -1);
     cache_handle_forget(connection, handle);
-}
-
-struct cache_handle *cache_handle_take(struct cache_handle_connection *connection,
-                                       struct alx_error *err)
-{
-    struct cache_handle *handle = cache_handle_new(connection, err);
-
-    if (handle != NULL) {
-        metric_add(connection->server->worker->metrics.handles_now, 1);
-    }
-    return handle;
 }
 
 /* --- Jobs --- */
@@ -144,7 +122,7 @@ void cache_handle_finish_job(struct cache_handle_connection *connection,
     connection->file = NULL;
     connection->source = NULL;
     if (error != NULL) {
-        cache_handle_reply_error(connection, error);
+        cache_handle_reply_fail(connection, error->code, error->message);
     }
     connection->handle = NULL;
     cache_handle_job_end(connection);
@@ -202,7 +180,7 @@ struct cache_handle *cache_handle_take_complete(struct cache_handle_connection *
     struct worker *worker = connection->server->worker;
     struct cache_file *file = store_open_complete_handle(worker->store, facts, out_fd);
     struct alx_error ignored; /* the slow path reports it */
-    struct cache_handle *handle = file == NULL ? NULL : cache_handle_take(connection, &ignored);
+    struct cache_handle *handle = file == NULL ? NULL : cache_handle_new(connection, &ignored);
 
     if (handle != NULL) {
         struct cache_facts cached = cache_file_facts(file);
@@ -246,7 +224,7 @@ static void grant_handle(struct cache_handle_connection *connection)
 {
     struct cache_file *file = connection->file;
     struct alx_error err = {0};
-    struct cache_handle *handle = cache_handle_take(connection, &err);
+    struct cache_handle *handle = cache_handle_new(connection, &err);
     struct cache_facts cached = cache_file_facts(file);
     const struct file_facts facts = facts_of(connection);
     struct cache_handle_reply reply = {.page_bytes = cached.page_bytes, .fd_count = 1};
@@ -469,9 +447,9 @@ static void open_incomplete(struct cache_handle_connection *connection)
         cache_handle_start_job(connection, worker->disk_pool, open_committed);
         return;
     }
-    handle = cache_handle_take(connection, &err);
+    handle = cache_handle_new(connection, &err);
     if (handle == NULL) {
-        cache_handle_reply_error(connection, &err);
+        cache_handle_reply_fail(connection, err.code, err.message);
     } else {
         reply.cache_handle_id = cache_handle_id_of(connection, handle);
         cache_handle_send_reply(connection, &reply, NULL, &fd);

@@ -18,6 +18,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "common/base/array.h"
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/io.h"
@@ -81,12 +82,14 @@ struct cache_handle *cache_handle_new(struct cache_handle_connection *connection
                  : &connection->handles[connection->cache_handle_count++];
     generation = handle->generation + 1;
     *handle = (struct cache_handle){.used = true, .generation = generation};
+    metric_add(connection->server->worker->metrics.handles_now, 1);
     return handle;
 }
 
 void cache_handle_forget(struct cache_handle_connection *connection, struct cache_handle *handle)
 {
     handle->used = false;
+    metric_add(connection->server->worker->metrics.handles_now, -1);
     connection->free_slots[connection->free_count++] = (uint32_t)(handle - connection->handles);
 }
 
@@ -155,23 +158,11 @@ static void accept_connection(struct cache_handle_server *server)
     if (fd < 0) {
         return; /* the peer is gone or descriptors are short; it will retry */
     }
-    if (server->connection_count == CACHE_HANDLE_CONNECTIONS_MAX) {
-        (void)close(fd);
-        return;
-    }
-    if (server->connection_count == server->connection_capacity) {
-        unsigned capacity = server->connection_capacity == 0 ? 16 : 2 * server->connection_capacity;
-        struct cache_handle_connection **grown =
-            realloc(server->connections, capacity * sizeof(struct cache_handle_connection *));
-
-        if (grown == NULL) {
-            (void)close(fd);
-            return;
-        }
-        server->connections = grown;
-        server->connection_capacity = capacity;
-    }
-    connection = calloc(1, sizeof(*connection));
+    connection = server->connection_count < CACHE_HANDLE_CONNECTIONS_MAX &&
+                         ARRAY_RESERVE(server->connections, server->connection_capacity,
+                                       server->connection_count + 1)
+                     ? calloc(1, sizeof(*connection))
+                     : NULL;
     if (connection == NULL) {
         (void)close(fd);
         return;

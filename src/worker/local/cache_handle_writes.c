@@ -122,7 +122,7 @@ static enum alx_code create_and_reply(struct cache_handle_connection *connection
     if (worker_write_begin(worker, err) != ALX_OK) {
         return err->code;
     }
-    handle = cache_handle_take(connection, err);
+    handle = cache_handle_new(connection, err);
     if (handle == NULL) {
         worker_write_end(worker);
         return err->code;
@@ -177,7 +177,7 @@ void cache_handle_serve_create(struct cache_handle_connection *connection)
     if (code == ALX_RESOURCE_EXHAUSTED) {
         cache_handle_start_job(connection, connection->server->worker->write_pool, create_job);
     } else if (code != ALX_OK) {
-        cache_handle_reply_error(connection, &err);
+        cache_handle_reply_fail(connection, err.code, err.message);
     }
 }
 
@@ -223,7 +223,7 @@ void cache_handle_serve_reserve(struct cache_handle_connection *connection,
         connection->handle = handle;
         cache_handle_start_job(connection, connection->server->worker->write_pool, reserve_job);
     } else {
-        cache_handle_reply_error(connection, &err);
+        cache_handle_reply_fail(connection, err.code, err.message);
     }
 }
 

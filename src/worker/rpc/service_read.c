@@ -42,7 +42,6 @@ struct read_stream {
     struct read_box *box;
     atomic_uint refs, signals;
     atomic_bool half_closed, cancelled;
-    bool counted;
 
     /* Used only by the running thread, or by the one job that it waits for. */
     bool finished, looked_up;
