@@ -16,8 +16,6 @@
 
 #include <linux/fs.h> /* after sys/mount.h, with which it conflicts in some glibc versions */
 
-#define RECORD_BYTES (2 * PATH_BUFFER_BYTES + 64)
-
 /* --- The kernel's mount table --- */
 
 void mounts_for_each(bool (*visit)(void *context, const struct kernel_mount *mount), void *context)

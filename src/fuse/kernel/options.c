@@ -105,7 +105,7 @@ static enum alx_code parse_number(const char *option, const char *value, uint32_
 
 /* The options given so far. The others get defaults after parsing. */
 struct seen {
-    bool attr, entry, negative, name, passthrough;
+    bool attr, entry, name, passthrough;
     bool mount_option; /* any other than nonempty and no_protect */
 };
 
@@ -123,7 +123,6 @@ static enum alx_code parse_value(struct mount_options *out, struct seen *seen, c
         return parse_seconds(name, value, &out->entry_timeout_ns, err);
     }
     if (strcmp(name, "negative_timeout") == 0) {
-        seen->negative = true;
         return parse_seconds(name, value, &out->negative_timeout_ns, err);
     }
     if (strcmp(name, "max_idle_threads") == 0) {

@@ -89,7 +89,6 @@ struct slot {
 struct ring {
     struct ring_options options;
     int fuse_fd;
-    unsigned processors;
     pthread_mutex_t lock;
     pthread_cond_t changed;
     struct slot *slots;
@@ -393,7 +392,6 @@ enum alx_code ring_new(const struct ring_options *options, struct ring **out_rin
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "io_uring: out of memory");
     }
     ring->options = *options;
-    ring->processors = processors;
     (void)pthread_mutex_init(&ring->lock, NULL);
     (void)pthread_cond_init(&ring->changed, NULL);
     (void)pthread_mutex_lock(&ring->lock);

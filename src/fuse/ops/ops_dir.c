@@ -15,6 +15,23 @@
 #define RENAME_NOREPLACE 1u
 #endif
 
+/* Reply with the new entry @name of @directory, and free @status. */
+static void reply_created(fuse_req_t request, enum op op, struct node *directory, const char *name,
+                          struct alx_status *status, uint64_t asked_ns)
+{
+    struct mount *mount = mount_of(request);
+    struct node *node;
+
+    op_changed(mount, directory);
+    node = node_look_up(mount->nodes, directory, name, status, asked_ns, NULL);
+    if (node == NULL) {
+        reply_errno(request, op, ENOMEM);
+    } else {
+        reply_entry(request, node, status);
+    }
+    alx_status_free(status);
+}
+
 /* Create a directory, or a symbolic link if @target is set. */
 static void create_entry(fuse_req_t request, enum op op, fuse_ino_t parent, const char *name,
                          mode_t mode, const char *target)
@@ -24,7 +41,6 @@ static void create_entry(fuse_req_t request, enum op op, fuse_ino_t parent, cons
     struct alx_mkdir_options options = {.mode = mode & 07777u, .has_mode = true, .delegate = true};
     struct owner_names names;
     struct alx_status *status = NULL;
-    struct node *node = NULL;
     char path[PATH_BUFFER_BYTES];
     struct path_use use;
     struct alx_error err;
@@ -54,14 +70,7 @@ static void create_entry(fuse_req_t request, enum op op, fuse_ino_t parent, cons
         reply_node_failed(request, op, &err);
         return;
     }
-    op_changed(mount, directory);
-    node = node_look_up(mount->nodes, directory, name, status, asked_ns, NULL);
-    if (node == NULL) {
-        reply_errno(request, op, ENOMEM);
-    } else {
-        reply_entry(request, node, status);
-    }
-    alx_status_free(status);
+    reply_created(request, op, directory, name, status, asked_ns);
 }
 
 void op_mkdir(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mode)
@@ -83,7 +92,6 @@ void op_mknod(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mo
     struct owner_names names;
     struct alx_status *status = NULL;
     struct alx_file *file = NULL;
-    struct node *node;
     char path[PATH_BUFFER_BYTES];
     struct path_use use;
     struct alx_error err;
@@ -127,14 +135,7 @@ void op_mknod(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mo
         reply_failed(request, OP_mknod, &err);
         return;
     }
-    op_changed(mount, directory);
-    node = node_look_up(mount->nodes, directory, name, status, asked_ns, NULL);
-    if (node == NULL) {
-        reply_errno(request, OP_mknod, ENOMEM);
-    } else {
-        reply_entry(request, node, status);
-    }
-    alx_status_free(status);
+    reply_created(request, OP_mknod, directory, name, status, asked_ns);
 }
 
 void op_readlink(fuse_req_t request, fuse_ino_t ino)
