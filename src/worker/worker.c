@@ -115,25 +115,13 @@ static void make_handle_metrics(struct worker_metrics *metrics)
     }
 }
 
-static int64_t total_of(struct store *store, bool used)
-{
-    uint64_t sum = 0;
-
-    for (unsigned level = 0; level < store_tier_count(store); level++) {
-        struct store_usage usage = store_tier_usage(store, level);
-
-        sum += used ? usage.used_bytes : usage.capacity_bytes;
-    }
-    return (int64_t)sum;
-}
-
 static int64_t read_capacity(void *context)
 {
-    return total_of(((struct worker *)context)->store, false);
+    return (int64_t)store_total_usage(((struct worker *)context)->store).capacity_bytes;
 }
 static int64_t read_used(void *context)
 {
-    return total_of(((struct worker *)context)->store, true);
+    return (int64_t)store_total_usage(((struct worker *)context)->store).used_bytes;
 }
 static int64_t read_free(void *context)
 {

@@ -494,6 +494,19 @@ enum alx_code store_keep_block(struct store *store, uint64_t block_id, struct al
 
 /* --- Statistics --- */
 
+struct store_usage store_total_usage(struct store *store)
+{
+    struct store_usage sum = {0};
+
+    for (unsigned level = 0; level < store_tier_count(store); level++) {
+        struct store_usage usage = store_tier_usage(store, level);
+
+        sum.capacity_bytes += usage.capacity_bytes;
+        sum.used_bytes += usage.used_bytes;
+    }
+    return sum;
+}
+
 unsigned store_tier_count(const struct store *store)
 {
     return store->tiers.level_count;

@@ -503,6 +503,8 @@ struct store_usage {
 unsigned store_tier_count(const struct store *store);
 const char *store_tier_alias(const struct store *store, unsigned level);
 struct store_usage store_tier_usage(struct store *store, unsigned level);
+/* Return the capacity and the used bytes of all tiers. */
+struct store_usage store_total_usage(struct store *store);
 /* Return all storage directories, including lost ones. Valid until the store is closed. */
 const struct tiers *store_tiers(const struct store *store);
 bool store_dir_lost(struct store *store, const struct tier_dir *dir);

@@ -140,16 +140,6 @@ static void repair_page(struct worker *worker, const struct scrubbed *found)
 
 /* --- Scanning --- */
 
-static uint64_t cached_bytes(struct store *store)
-{
-    uint64_t sum = 0;
-
-    for (unsigned level = 0; level < store_tier_count(store); level++) {
-        sum += store_tier_usage(store, level).used_bytes;
-    }
-    return sum;
-}
-
 /* Scrub for up to @most_ms. Return the time spent. */
 static uint64_t scrub_some(struct scrubber *scrubber, uint64_t most_ms)
 {
@@ -192,7 +182,7 @@ static void *run_scrubber(void *context)
     (void)pthread_setname_np(pthread_self(), "scrubber"); /* only for debugging */
     while (wait_ms(scrubber, rest_ms)) {
         int64_t period_ms = conf_ms(worker->conf, CONF_ALLUXD_WORKER_SCRUB_PERIOD);
-        double bytes = (double)cached_bytes(worker->store);
+        double bytes = (double)store_total_usage(worker->store).used_bytes;
 
         if (period_ms <= 0) {
             rest_ms = TICK_MS;
