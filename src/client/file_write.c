@@ -34,7 +34,7 @@ static enum alx_code create_file(struct alx_fs *fs, char *path,
     struct create_wire wire;
     struct delegated *directory;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply = NULL;
+    const Alluxio__Grpc__File__CreateFilePResponse *reply = NULL;
     enum alx_code code = delegations_publish(fs->delegations, path, false, err);
 
     if (code != ALX_OK) {
@@ -54,8 +54,7 @@ static enum alx_code create_file(struct alx_fs *fs, char *path,
     if (code != ALX_OK) {
         return code;
     }
-    const Alluxio__Grpc__File__FileInfo *info =
-        ((const Alluxio__Grpc__File__CreateFilePResponse *)reply)->fileinfo;
+    const Alluxio__Grpc__File__FileInfo *info = reply->fileinfo;
 
     code = info == NULL ? alx_fail(err, ALX_INTERNAL, "CreateFile %s: the reply is empty", path)
                         : file_info_to_status(info, out_status, err);
@@ -131,8 +130,7 @@ static enum alx_code complete_empty(struct alx_file *file, struct alx_error *err
     request.has_file_id = request.has_length = true;
     request.file_id = file->status->file_id;
     request.operation_id = &operation;
-    return fs_call_only(file->fs, POSIX_SERVICE "CommitFile", &request.base,
-                        &alluxd__posix__commit_file_presponse__descriptor, err);
+    return fs_call_only(file->fs, POSIX_SERVICE "CommitFile", &request.base, err);
 }
 
 /* Replace the file by the version that the UFS has, which gets the id *out_id. */
@@ -142,7 +140,7 @@ static enum alx_code restore_ufs_version(struct alx_file *file, int64_t *out_id,
     Alluxd__Posix__RestoreFilePRequest request = ALLUXD__POSIX__RESTORE_FILE_PREQUEST__INIT;
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(file->fs);
     struct arena *arena = NULL;
-    ProtobufCMessage *reply = NULL;
+    const Alluxd__Posix__RestoreFilePResponse *reply = NULL;
     enum alx_code code;
 
     request.has_file_id = true;
@@ -151,7 +149,7 @@ static enum alx_code restore_ufs_version(struct alx_file *file, int64_t *out_id,
     code = fs_call(file->fs, POSIX_SERVICE "RestoreFile", &request.base,
                    &alluxd__posix__restore_file_presponse__descriptor, &arena, &reply, err);
     if (code == ALX_OK) {
-        *out_id = ((const Alluxd__Posix__RestoreFilePResponse *)reply)->file_id;
+        *out_id = reply->file_id;
         arena_free(arena);
     }
     return code;
@@ -570,8 +568,7 @@ enum alx_code alx_fs_claim(struct alx_fs *fs, int64_t file_id, const struct alx_
     request.has_staging_id = staging != NULL;
     request.staging_id = staging != NULL ? staging->status->file_id : 0;
     request.operation_id = &operation;
-    code = fs_call_only(fs, POSIX_SERVICE "ClaimFile", &request.base,
-                        &alluxd__posix__claim_file_presponse__descriptor, err);
+    code = fs_call_only(fs, POSIX_SERVICE "ClaimFile", &request.base, err);
     if (code == ALX_ABORTED && err->posix == 0) {
         err->posix = ESTALE;
     }

@@ -13,16 +13,12 @@
 #include "alluxio/metric_master.pb-c.h"
 #include "client/meta/fs_internal.h"
 #include "common/base/list.h"
+#include "common/base/messages.h"
 
 #define BLOCK_SERVICE "/alluxio.grpc.block.BlockMasterClientService/"
 #define META_SERVICE "/alluxio.grpc.meta.MetaMasterClientService/"
 #define CONFIGURATION_SERVICE "/alluxio.grpc.meta.MetaMasterConfigurationService/"
 #define METRICS_SERVICE "/alluxio.grpc.metric.MetricsMasterClientService/"
-
-static const char *text_or_empty(const char *text)
-{
-    return text != NULL ? text : "";
-}
 
 /* --- The cluster --- */
 
@@ -74,7 +70,7 @@ static enum alx_code fill_master(struct alx_fs *fs, struct cluster_holder *holde
         ALLUXIO__GRPC__META__GET_MASTER_INFO_POPTIONS__INIT;
     struct alx_cluster *cluster = &holder->cluster;
     const Alluxio__Grpc__Meta__MasterInfo *info;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__Meta__GetMasterInfoPResponse *reply = NULL;
     enum alx_code code = fs_call(fs, META_SERVICE "GetMasterInfo", &request.base,
                                  &alluxio__grpc__meta__get_master_info_presponse__descriptor,
                                  &holder->arenas[0], &reply, err);
@@ -82,7 +78,7 @@ static enum alx_code fill_master(struct alx_fs *fs, struct cluster_holder *holde
     if (code != ALX_OK) {
         return code;
     }
-    info = ((const Alluxio__Grpc__Meta__GetMasterInfoPResponse *)reply)->masterinfo;
+    info = reply->masterinfo;
     if (info == NULL) {
         return alx_fail(err, ALX_INTERNAL, "GetMasterInfo: the reply is empty");
     }
@@ -106,7 +102,7 @@ static enum alx_code fill_blocks(struct alx_fs *fs, struct cluster_holder *holde
         ALLUXIO__GRPC__BLOCK__GET_BLOCK_MASTER_INFO_POPTIONS__INIT;
     struct alx_cluster *cluster = &holder->cluster;
     const Alluxio__Grpc__Block__BlockMasterInfo *info;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__Block__GetBlockMasterInfoPResponse *reply = NULL;
     enum alx_code code = fs_call(fs, BLOCK_SERVICE "GetBlockMasterInfo", &request.base,
                                  &alluxio__grpc__block__get_block_master_info_presponse__descriptor,
                                  &holder->arenas[1], &reply, err);
@@ -114,7 +110,7 @@ static enum alx_code fill_blocks(struct alx_fs *fs, struct cluster_holder *holde
     if (code != ALX_OK) {
         return code;
     }
-    info = ((const Alluxio__Grpc__Block__GetBlockMasterInfoPResponse *)reply)->blockmasterinfo;
+    info = reply->blockmasterinfo;
     if (info == NULL) {
         return alx_fail(err, ALX_INTERNAL, "GetBlockMasterInfo: the reply is empty");
     }
@@ -206,9 +202,8 @@ enum alx_code alx_admin_workers(struct alx_fs *fs, enum alx_worker_range range,
     };
     Alluxio__Grpc__Block__GetWorkerReportPOptions request =
         ALLUXIO__GRPC__BLOCK__GET_WORKER_REPORT_POPTIONS__INIT;
-    const Alluxio__Grpc__Block__GetWorkerInfoListPResponse *list;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__Block__GetWorkerInfoListPResponse *list = NULL;
     enum alx_code code;
 
     request.has_workerrange = 1;
@@ -221,12 +216,11 @@ enum alx_code alx_admin_workers(struct alx_fs *fs, enum alx_worker_range range,
         }
     }
     code = fs_call(fs, BLOCK_SERVICE "GetWorkerReport", &request.base,
-                   &alluxio__grpc__block__get_worker_info_list_presponse__descriptor, &arena,
-                   &reply, err);
+                   &alluxio__grpc__block__get_worker_info_list_presponse__descriptor, &arena, &list,
+                   err);
     if (code != ALX_OK) {
         return code;
     }
-    list = (const Alluxio__Grpc__Block__GetWorkerInfoListPResponse *)reply;
     for (size_t i = 0; i < list->n_workerinfos && code == ALX_OK; i++) {
         code = visit_worker(list->workerinfos[i], visit, context, err);
     }
@@ -257,17 +251,15 @@ enum alx_code alx_admin_lost_storage(struct alx_fs *fs, alx_lost_storage_fn visi
 {
     Alluxio__Grpc__Block__GetWorkerLostStoragePOptions request =
         ALLUXIO__GRPC__BLOCK__GET_WORKER_LOST_STORAGE_POPTIONS__INIT;
-    const Alluxio__Grpc__Block__GetWorkerLostStoragePResponse *list;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__Block__GetWorkerLostStoragePResponse *list = NULL;
     enum alx_code code = fs_call(
         fs, BLOCK_SERVICE "GetWorkerLostStorage", &request.base,
-        &alluxio__grpc__block__get_worker_lost_storage_presponse__descriptor, &arena, &reply, err);
+        &alluxio__grpc__block__get_worker_lost_storage_presponse__descriptor, &arena, &list, err);
 
     if (code != ALX_OK) {
         return code;
     }
-    list = (const Alluxio__Grpc__Block__GetWorkerLostStoragePResponse *)reply;
     for (size_t i = 0; i < list->n_workerloststorageinfo; i++) {
         visit_lost(list->workerloststorageinfo[i], visit, context);
     }
@@ -294,15 +286,14 @@ enum alx_code alx_admin_storage_problems(struct alx_fs *fs, alx_storage_problems
     Alluxd__Posix__GetStorageProblemsPRequest request =
         ALLUXD__POSIX__GET_STORAGE_PROBLEMS_PREQUEST__INIT;
     struct arena *arena = NULL;
-    ProtobufCMessage *message;
+    const Alluxd__Posix__GetStorageProblemsPResponse *reply = NULL;
     enum alx_code code =
         fs_call(fs, "/alluxd.posix.PosixService/GetStorageProblems", &request.base,
-                &alluxd__posix__get_storage_problems_presponse__descriptor, &arena, &message, err);
+                &alluxd__posix__get_storage_problems_presponse__descriptor, &arena, &reply, err);
 
     if (code != ALX_OK) {
         return code;
     }
-    const Alluxd__Posix__GetStorageProblemsPResponse *reply = (const void *)message;
     const struct alx_storage_problems problems = {
         .lost_total = reply->lost_count,
         .failing_total = reply->failing_count,
@@ -322,18 +313,21 @@ enum alx_code alx_admin_storage_problems(struct alx_fs *fs, alx_storage_problems
     return code;
 }
 
-static enum alx_code decommission(struct alx_fs *fs, Alluxd__Master__DecommissionRequest *request,
+static enum alx_code decommission(struct alx_fs *fs, const char *host, int32_t web_port, bool back,
                                   struct alx_decommission *out, struct alx_error *err)
 {
-    const Alluxd__Master__DecommissionReply *reply;
+    Alluxd__Master__DecommissionRequest request = ALLUXD__MASTER__DECOMMISSION_REQUEST__INIT;
+    const Alluxd__Master__DecommissionReply *reply = NULL;
     struct arena *arena = NULL;
-    ProtobufCMessage *message;
-    enum alx_code code =
-        fs_call(fs, "/alluxd.master.MasterControl/DecommissionWorker", &request->base,
-                &alluxd__master__decommission_reply__descriptor, &arena, &message, err);
+    enum alx_code code;
 
+    request.host = (char *)(uintptr_t)host; /* only read */
+    request.has_web_port = web_port != 0;
+    request.web_port = web_port;
+    request.has_back = request.back = back;
+    code = fs_call(fs, "/alluxd.master.MasterControl/DecommissionWorker", &request.base,
+                   &alluxd__master__decommission_reply__descriptor, &arena, &reply, err);
     if (code == ALX_OK) {
-        reply = (const Alluxd__Master__DecommissionReply *)message;
         *out = (struct alx_decommission){.idle = reply->idle != 0, .files_left = reply->files_left};
         arena_free(arena);
     }
@@ -343,25 +337,15 @@ static enum alx_code decommission(struct alx_fs *fs, Alluxd__Master__Decommissio
 enum alx_code alx_admin_decommission(struct alx_fs *fs, const char *host, int32_t web_port,
                                      struct alx_decommission *out, struct alx_error *err)
 {
-    Alluxd__Master__DecommissionRequest request = ALLUXD__MASTER__DECOMMISSION_REQUEST__INIT;
-
-    request.host = (char *)(uintptr_t)host; /* only read */
-    request.has_web_port = web_port != 0;
-    request.web_port = web_port;
-    return decommission(fs, &request, out, err);
+    return decommission(fs, host, web_port, false, out, err);
 }
 
 enum alx_code alx_admin_recommission(struct alx_fs *fs, const char *host, int32_t web_port,
                                      struct alx_error *err)
 {
-    Alluxd__Master__DecommissionRequest request = ALLUXD__MASTER__DECOMMISSION_REQUEST__INIT;
     struct alx_decommission ignored; /* no progress to report */
 
-    request.host = (char *)(uintptr_t)host; /* only read */
-    request.has_web_port = web_port != 0;
-    request.web_port = web_port;
-    request.has_back = request.back = 1;
-    return decommission(fs, &request, &ignored, err);
+    return decommission(fs, host, web_port, true, &ignored, err);
 }
 
 /* --- Metrics, masters, properties --- */
@@ -378,17 +362,15 @@ enum alx_code alx_admin_metrics(struct alx_fs *fs, alx_metric_fn visit, void *co
 {
     Alluxio__Grpc__Metric__GetMetricsPOptions request =
         ALLUXIO__GRPC__METRIC__GET_METRICS_POPTIONS__INIT;
-    const Alluxio__Grpc__Metric__GetMetricsPResponse *metrics;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__Metric__GetMetricsPResponse *metrics = NULL;
     enum alx_code code =
         fs_call(fs, METRICS_SERVICE "GetMetrics", &request.base,
-                &alluxio__grpc__metric__get_metrics_presponse__descriptor, &arena, &reply, err);
+                &alluxio__grpc__metric__get_metrics_presponse__descriptor, &arena, &metrics, err);
 
     if (code != ALX_OK) {
         return code;
     }
-    metrics = (const Alluxio__Grpc__Metric__GetMetricsPResponse *)reply;
     if (metrics->n_metrics > 0) {
         qsort(metrics->metrics, metrics->n_metrics, sizeof(metrics->metrics[0]), compare_metrics);
     }
@@ -439,20 +421,18 @@ enum alx_code alx_admin_properties(struct alx_fs *fs, alx_property_fn visit, voi
 {
     Alluxio__Grpc__Meta__GetConfigurationPOptions request =
         ALLUXIO__GRPC__META__GET_CONFIGURATION_POPTIONS__INIT;
-    const Alluxio__Grpc__Meta__GetConfigurationPResponse *response;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__Meta__GetConfigurationPResponse *response = NULL;
     enum alx_code code;
 
     request.has_ignorepathconf = 1;
     request.ignorepathconf = 1;
-    code =
-        fs_call(fs, CONFIGURATION_SERVICE "GetConfiguration", &request.base,
-                &alluxio__grpc__meta__get_configuration_presponse__descriptor, &arena, &reply, err);
+    code = fs_call(fs, CONFIGURATION_SERVICE "GetConfiguration", &request.base,
+                   &alluxio__grpc__meta__get_configuration_presponse__descriptor, &arena, &response,
+                   err);
     if (code != ALX_OK) {
         return code;
     }
-    response = (const Alluxio__Grpc__Meta__GetConfigurationPResponse *)reply;
     for (size_t i = 0; i < response->n_clusterconfigs; i++) {
         visit(context, text_or_empty(response->clusterconfigs[i]->name),
               text_or_empty(response->clusterconfigs[i]->value),
@@ -483,12 +463,12 @@ static enum alx_code call_backup(struct alx_fs *fs, const char *path, ProtobufCM
                                  struct alx_backup *out, struct alx_error *err)
 {
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__Meta__BackupPStatus *reply = NULL;
     enum alx_code code = fs_call(
         fs, path, request, &alluxio__grpc__meta__backup_pstatus__descriptor, &arena, &reply, err);
 
     if (code == ALX_OK) {
-        parse_backup((const Alluxio__Grpc__Meta__BackupPStatus *)reply, out);
+        parse_backup(reply, out);
     }
     arena_free(arena);
     return code;

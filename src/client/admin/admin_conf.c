@@ -16,19 +16,17 @@ enum alx_code alx_admin_path_properties(struct alx_fs *fs, alx_path_property_fn 
 {
     Alluxio__Grpc__Meta__GetConfigurationPOptions request =
         ALLUXIO__GRPC__META__GET_CONFIGURATION_POPTIONS__INIT;
-    const Alluxio__Grpc__Meta__GetConfigurationPResponse *response;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__Meta__GetConfigurationPResponse *response = NULL;
     enum alx_code code;
 
     request.has_ignoreclusterconf = request.ignoreclusterconf = 1;
-    code =
-        fs_call(fs, CONFIGURATION_SERVICE "GetConfiguration", &request.base,
-                &alluxio__grpc__meta__get_configuration_presponse__descriptor, &arena, &reply, err);
+    code = fs_call(fs, CONFIGURATION_SERVICE "GetConfiguration", &request.base,
+                   &alluxio__grpc__meta__get_configuration_presponse__descriptor, &arena, &response,
+                   err);
     if (code != ALX_OK) {
         return code;
     }
-    response = (const Alluxio__Grpc__Meta__GetConfigurationPResponse *)reply;
     for (size_t i = 0; i < response->n_pathconfigs; i++) {
         const Alluxio__Grpc__Meta__ConfigProperties *all = response->pathconfigs[i]->value;
 
@@ -69,9 +67,7 @@ enum alx_code alx_admin_set_path_properties(struct alx_fs *fs, const char *path,
         request.path = normal;
         request.n_properties = count;
         request.properties = list;
-        code =
-            fs_call_only(fs, CONFIGURATION_SERVICE "SetPathConfiguration", &request.base,
-                         &alluxio__grpc__meta__set_path_configuration_presponse__descriptor, err);
+        code = fs_call_only(fs, CONFIGURATION_SERVICE "SetPathConfiguration", &request.base, err);
     }
     free(list);
     free(entries);
@@ -93,8 +89,7 @@ enum alx_code alx_admin_remove_path_properties(struct alx_fs *fs, const char *pa
     request.path = normal;
     request.n_keys = count;
     request.keys = (char **)(uintptr_t)keys;
-    return fs_call_only(fs, CONFIGURATION_SERVICE "RemovePathConfiguration", &request.base,
-                        &alluxio__grpc__meta__remove_path_configuration_presponse__descriptor, err);
+    return fs_call_only(fs, CONFIGURATION_SERVICE "RemovePathConfiguration", &request.base, err);
 }
 
 enum alx_code alx_admin_update_properties(struct alx_fs *fs, const struct alx_property *properties,
@@ -104,12 +99,11 @@ enum alx_code alx_admin_update_properties(struct alx_fs *fs, const struct alx_pr
     typedef Alluxio__Grpc__Meta__UpdateConfigurationPRequest__PropertiesEntry Entry;
     Alluxio__Grpc__Meta__UpdateConfigurationPRequest request =
         ALLUXIO__GRPC__META__UPDATE_CONFIGURATION_PREQUEST__INIT;
-    const Alluxio__Grpc__Meta__UpdateConfigurationPResponse *response;
     Entry *entries = calloc(count + 1, sizeof(*entries));
     Entry **list = calloc(count + 1, sizeof(*list));
     char **unset = calloc(count + 1, sizeof(*unset));
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__Meta__UpdateConfigurationPResponse *response = NULL;
     enum alx_code code =
         entries == NULL || list == NULL || unset == NULL
             ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "changing properties: out of memory")
@@ -130,10 +124,9 @@ enum alx_code alx_admin_update_properties(struct alx_fs *fs, const struct alx_pr
     if (code == ALX_OK) {
         code = fs_call(fs, CONFIGURATION_SERVICE "UpdateConfiguration", &request.base,
                        &alluxio__grpc__meta__update_configuration_presponse__descriptor, &arena,
-                       &reply, err);
+                       &response, err);
     }
     if (code == ALX_OK) {
-        response = (const Alluxio__Grpc__Meta__UpdateConfigurationPResponse *)reply;
         for (size_t i = 0, at = 0; i < response->n_status; i++) {
             if (!response->status[i]->value) {
                 refused(context, text_or_empty(response->status[i]->key),

@@ -47,8 +47,7 @@ enum alx_code alx_admin_clear_metrics(struct alx_fs *fs, const struct alx_worker
 
     if (worker == NULL) {
         return fs_call_only(fs, "/alluxio.grpc.metric.MetricsMasterClientService/ClearMetrics",
-                            &master_request.base,
-                            &alluxio__grpc__metric__clear_metrics_presponse__descriptor, err);
+                            &master_request.base, err);
     }
     return call_worker(fs, worker, WORKER_SERVICE "ClearMetrics", &request.base,
                        &alluxio__grpc__block__clear_metrics_response__descriptor, err);
@@ -81,8 +80,7 @@ enum alx_code alx_admin_ufs_mode(struct alx_fs *fs, const char *uri, enum alx_uf
     request.options = &options;
     options.has_ufsmode = true;
     options.ufsmode = modes[mode];
-    return fs_call_only(fs, FS_SERVICE "UpdateUfsMode", &request.base,
-                        &alluxio__grpc__file__update_ufs_mode_presponse__descriptor, err);
+    return fs_call_only(fs, FS_SERVICE "UpdateUfsMode", &request.base, err);
 }
 
 enum alx_code alx_admin_state_lock(struct alx_fs *fs, alx_text_fn visit, void *context,
@@ -90,17 +88,15 @@ enum alx_code alx_admin_state_lock(struct alx_fs *fs, alx_text_fn visit, void *c
 {
     Alluxio__Grpc__File__GetStateLockHoldersPRequest request =
         ALLUXIO__GRPC__FILE__GET_STATE_LOCK_HOLDERS_PREQUEST__INIT;
-    const Alluxio__Grpc__File__GetStateLockHoldersPResponse *holders;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__File__GetStateLockHoldersPResponse *holders = NULL;
     enum alx_code code = fs_call(fs, FS_SERVICE "GetStateLockHolders", &request.base,
                                  &alluxio__grpc__file__get_state_lock_holders_presponse__descriptor,
-                                 &arena, &reply, err);
+                                 &arena, &holders, err);
 
     if (code != ALX_OK) {
         return code;
     }
-    holders = (const Alluxio__Grpc__File__GetStateLockHoldersPResponse *)reply;
     for (size_t i = 0; i < holders->n_threads; i++) {
         visit(context, holders->threads[i]);
     }

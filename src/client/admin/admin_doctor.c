@@ -37,7 +37,7 @@ enum alx_code alx_admin_differences(struct alx_fs *fs, alx_difference_fn visit, 
         ALLUXIO__GRPC__META__GET_CONFIG_REPORT_POPTIONS__INIT;
     const Alluxio__Grpc__Meta__ConfigCheckReport *report;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__Meta__GetConfigReportPResponse *reply = NULL;
     enum alx_code code =
         fs_call(fs, "/alluxio.grpc.meta.MetaMasterClientService/GetConfigReport", &request.base,
                 &alluxio__grpc__meta__get_config_report_presponse__descriptor, &arena, &reply, err);
@@ -45,7 +45,7 @@ enum alx_code alx_admin_differences(struct alx_fs *fs, alx_difference_fn visit, 
     if (code != ALX_OK) {
         return code;
     }
-    report = ((const Alluxio__Grpc__Meta__GetConfigReportPResponse *)reply)->report;
+    report = reply->report;
     for (size_t i = 0; report != NULL && i < report->n_errors; i++) {
         visit_differences(report->errors[i]->value, true, visit, context);
     }

@@ -13,6 +13,7 @@
 #include "client/meta/fs_internal.h"
 #include "common/base/clock.h"
 #include "common/base/list.h"
+#include "common/base/messages.h"
 
 #define QUORUM_TIMEOUT_MS 3000u /* the default of alx_admin_quorum() */
 #define CONTROL "/alluxd.master.MasterControl/"
@@ -20,11 +21,6 @@
 #define MEMBERS_MAX 128u /* masters that replied, plus members that did not */
 #define ARENA_BYTES (4u << 20)
 #define CHECKPOINT_MS 60000 /* without any response */
-
-static const char *text_or_empty(const char *text)
-{
-    return text != NULL ? text : "";
-}
 
 /* --- Querying all masters --- */
 
@@ -443,8 +439,7 @@ enum alx_code alx_admin_member_add(struct alx_fs *fs, const char *address, bool 
     request.address = (char *)(uintptr_t)address; /* protobuf-c fields are not const */
     request.has_force = 1;
     request.force = force;
-    return fs_call_only(fs, CONTROL "AddMember", &request.base,
-                        &alluxd__master__member_reply__descriptor, err);
+    return fs_call_only(fs, CONTROL "AddMember", &request.base, err);
 }
 
 /* Use Alluxio's RPC, which removes only unreachable masters. */
@@ -465,8 +460,7 @@ static enum alx_code remove_if_unreachable(struct alx_fs *fs, const char *addres
     server.has_rpcport = 1;
     server.rpcport = (int32_t)strtol(colon + 1, NULL, 10);
     request.serveraddress = &server;
-    return fs_call_only(fs, JOURNAL "RemoveQuorumServer", &request.base,
-                        &alluxio__grpc__journal__remove_quorum_server_presponse__descriptor, err);
+    return fs_call_only(fs, JOURNAL "RemoveQuorumServer", &request.base, err);
 }
 
 enum alx_code alx_admin_member_remove(struct alx_fs *fs, const char *address,
@@ -480,8 +474,7 @@ enum alx_code alx_admin_member_remove(struct alx_fs *fs, const char *address,
     request.address = (char *)(uintptr_t)address;
     request.has_force = 1;
     request.force = removal == ALX_REMOVE_FORCE;
-    return fs_call_only(fs, CONTROL "RemoveMember", &request.base,
-                        &alluxd__master__member_reply__descriptor, err);
+    return fs_call_only(fs, CONTROL "RemoveMember", &request.base, err);
 }
 
 enum alx_code alx_admin_member_priority(struct alx_fs *fs, const char *address, int32_t priority,
@@ -492,8 +485,7 @@ enum alx_code alx_admin_member_priority(struct alx_fs *fs, const char *address, 
     request.address = (char *)(uintptr_t)address;
     request.has_priority = 1;
     request.priority = priority;
-    return fs_call_only(fs, CONTROL "SetPriority", &request.base,
-                        &alluxd__master__set_priority_reply__descriptor, err);
+    return fs_call_only(fs, CONTROL "SetPriority", &request.base, err);
 }
 
 enum alx_code alx_admin_transfer(struct alx_fs *fs, const char *from, const char *to,
@@ -501,7 +493,7 @@ enum alx_code alx_admin_transfer(struct alx_fs *fs, const char *from, const char
 {
     Alluxd__Master__TransferRequest request = ALLUXD__MASTER__TRANSFER_REQUEST__INIT;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxd__Master__TransferReply *reply = NULL;
     enum alx_code code;
 
     request.from = (char *)(uintptr_t)from;
@@ -509,7 +501,7 @@ enum alx_code alx_admin_transfer(struct alx_fs *fs, const char *from, const char
     code = fs_call(fs, CONTROL "TransferLeadership", &request.base,
                    &alluxd__master__transfer_reply__descriptor, &arena, &reply, err);
     if (code == ALX_OK) {
-        *out_reset = ((const Alluxd__Master__TransferReply *)reply)->priorities_reset != 0;
+        *out_reset = reply->priorities_reset != 0;
     }
     arena_free(arena);
     return code;
@@ -520,8 +512,7 @@ enum alx_code alx_admin_reset_priorities(struct alx_fs *fs, struct alx_error *er
     Alluxio__Grpc__Journal__ResetPrioritiesPRequest request =
         ALLUXIO__GRPC__JOURNAL__RESET_PRIORITIES_PREQUEST__INIT;
 
-    return fs_call_only(fs, JOURNAL "ResetPriorities", &request.base,
-                        &alluxio__grpc__journal__reset_priorities_presponse__descriptor, err);
+    return fs_call_only(fs, JOURNAL "ResetPriorities", &request.base, err);
 }
 
 enum alx_code alx_admin_checkpoint(struct alx_fs *fs, char *out_host, size_t out_bytes,
@@ -530,16 +521,13 @@ enum alx_code alx_admin_checkpoint(struct alx_fs *fs, char *out_host, size_t out
     Alluxio__Grpc__Meta__CheckpointPOptions request =
         ALLUXIO__GRPC__META__CHECKPOINT_POPTIONS__INIT;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__Meta__CheckpointPResponse *reply = NULL;
     enum alx_code code =
         fs_call(fs, "/alluxio.grpc.meta.MetaMasterClientService/Checkpoint", &request.base,
                 &alluxio__grpc__meta__checkpoint_presponse__descriptor, &arena, &reply, err);
 
     if (code == ALX_OK) {
-        (void)snprintf(
-            out_host, out_bytes, "%s",
-            text_or_empty(
-                ((const Alluxio__Grpc__Meta__CheckpointPResponse *)reply)->masterhostname));
+        (void)snprintf(out_host, out_bytes, "%s", text_or_empty(reply->masterhostname));
     }
     arena_free(arena);
     return code;
@@ -547,35 +535,24 @@ enum alx_code alx_admin_checkpoint(struct alx_fs *fs, char *out_host, size_t out
 
 /* --- One master --- */
 
+/* Call @member. @reply_type, @arena and @out_reply are NULL to discard the reply. */
 static enum alx_code call_member(struct alx_fs *fs, const struct alx_member *member,
                                  const char *path, const ProtobufCMessage *message,
-                                 const ProtobufCMessageDescriptor *reply_type,
-                                 struct arena **out_arena, ProtobufCMessage **out_reply,
-                                 struct alx_error *err)
+                                 const ProtobufCMessageDescriptor *reply_type, struct arena *arena,
+                                 ProtobufCMessage **out_reply, struct alx_error *err)
 {
     struct deadline deadline;
-    enum alx_code code;
 
     for (size_t i = 0; i < master_count(fs->master); i++) {
         struct master_address at = master_address_at(fs->master, i);
         char address[320];
 
         (void)snprintf(address, sizeof(address), "%s:%u", at.host, (unsigned)at.port);
-        if (strcmp(address, member->client_address) != 0) {
-            continue;
+        if (strcmp(address, member->client_address) == 0) {
+            fs_start_deadline(fs, &deadline, CHECKPOINT_MS);
+            return master_call_one(fs->master, i, &deadline, path, message, reply_type, arena,
+                                   out_reply, err);
         }
-        *out_arena = arena_new(ARENA_BYTES);
-        if (*out_arena == NULL) {
-            return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-        }
-        fs_start_deadline(fs, &deadline, CHECKPOINT_MS);
-        code = master_call_one(fs->master, i, &deadline, path, message, reply_type, *out_arena,
-                               out_reply, err);
-        if (code != ALX_OK) {
-            arena_free(*out_arena);
-            *out_arena = NULL;
-        }
-        return code;
     }
     return alx_fail(err, ALX_UNAVAILABLE, "%s: alluxio.master.rpc.addresses does not name it",
                     member->address);
@@ -585,31 +562,26 @@ enum alx_code alx_admin_member_pause(struct alx_fs *fs, const struct alx_member 
                                      bool paused, struct alx_error *err)
 {
     Alluxd__Master__PauseRequest request = ALLUXD__MASTER__PAUSE_REQUEST__INIT;
-    struct arena *arena = NULL;
-    ProtobufCMessage *reply;
-    enum alx_code code;
 
     request.has_paused = 1;
     request.paused = paused;
-    code = call_member(fs, member, CONTROL "PauseElections", &request.base,
-                       &alluxd__master__pause_reply__descriptor, &arena, &reply, err);
-    arena_free(arena);
-    return code;
+    return call_member(fs, member, CONTROL "PauseElections", &request.base, NULL, NULL, NULL, err);
 }
 
 enum alx_code alx_admin_member_checkpoint(struct alx_fs *fs, const struct alx_member *member,
                                           struct alx_checkpoint *out, struct alx_error *err)
 {
     Alluxd__Master__TakeCheckpointRequest request = ALLUXD__MASTER__TAKE_CHECKPOINT_REQUEST__INIT;
-    struct arena *arena = NULL;
-    ProtobufCMessage *message;
+    struct arena *arena = arena_new(ARENA_BYTES);
+    ProtobufCMessage *message = NULL;
     enum alx_code code =
-        call_member(fs, member, CONTROL "TakeCheckpoint", &request.base,
-                    &alluxd__master__take_checkpoint_reply__descriptor, &arena, &message, err);
+        arena == NULL
+            ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
+            : call_member(fs, member, CONTROL "TakeCheckpoint", &request.base,
+                          &alluxd__master__take_checkpoint_reply__descriptor, arena, &message, err);
 
     if (code == ALX_OK) {
-        const Alluxd__Master__TakeCheckpointReply *reply =
-            (const Alluxd__Master__TakeCheckpointReply *)message;
+        const Alluxd__Master__TakeCheckpointReply *reply = (const void *)message;
 
         *out = (struct alx_checkpoint){.index = reply->index, .bytes = reply->bytes};
     }

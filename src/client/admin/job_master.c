@@ -30,15 +30,13 @@ enum alx_code alx_job_list(struct alx_fs *fs, alx_job_visit_fn visit, void *cont
                            struct alx_error *err)
 {
     Alluxio__Grpc__Job__ListAllPRequest request = ALLUXIO__GRPC__JOB__LIST_ALL_PREQUEST__INIT;
-    const Alluxio__Grpc__Job__ListAllPResponse *response;
     struct arena *arena;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__Job__ListAllPResponse *response = NULL;
     enum alx_code code =
         fs_call(fs, SERVICE "ListAll", &request.base,
-                &alluxio__grpc__job__list_all_presponse__descriptor, &arena, &reply, err);
+                &alluxio__grpc__job__list_all_presponse__descriptor, &arena, &response, err);
 
     if (code == ALX_OK) {
-        response = (const Alluxio__Grpc__Job__ListAllPResponse *)reply;
         for (size_t i = 0; i < response->n_jobinfos; i++) {
             visit_job(response->jobinfos[i], visit, context);
         }
@@ -54,7 +52,7 @@ enum alx_code alx_job_info(struct alx_fs *fs, int64_t id, alx_job_visit_fn visit
         ALLUXIO__GRPC__JOB__GET_JOB_STATUS_PREQUEST__INIT;
     const Alluxio__Grpc__Job__JobInfo *info;
     struct arena *arena;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__Job__GetJobStatusPResponse *reply = NULL;
     enum alx_code code;
 
     request.has_jobid = true;
@@ -62,7 +60,7 @@ enum alx_code alx_job_info(struct alx_fs *fs, int64_t id, alx_job_visit_fn visit
     code = fs_call(fs, SERVICE "GetJobStatus", &request.base,
                    &alluxio__grpc__job__get_job_status_presponse__descriptor, &arena, &reply, err);
     if (code == ALX_OK) {
-        info = ((const Alluxio__Grpc__Job__GetJobStatusPResponse *)reply)->jobinfo;
+        info = reply->jobinfo;
         if (info == NULL) {
             code = alx_fail(err, ALX_INTERNAL, "GetJobStatus: the reply has no job");
         } else {
@@ -80,7 +78,7 @@ enum alx_code alx_job_files(struct alx_fs *fs, int64_t id, alx_job_file_fn visit
         ALLUXIO__GRPC__JOB__GET_CMD_STATUS_DETAILED_REQUEST__INIT;
     const Alluxio__Grpc__Job__CmdStatusBlock *status;
     struct arena *arena;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__Job__GetCmdStatusDetailedResponse *reply = NULL;
     enum alx_code code;
 
     request.has_jobcontrolid = true;
@@ -91,7 +89,7 @@ enum alx_code alx_job_files(struct alx_fs *fs, int64_t id, alx_job_file_fn visit
     if (code != ALX_OK) {
         return code;
     }
-    status = ((const Alluxio__Grpc__Job__GetCmdStatusDetailedResponse *)reply)->cmdstatusblock;
+    status = reply->cmdstatusblock;
     for (size_t i = 0; status != NULL && i < status->n_jobstatusblock; i++) {
         const Alluxio__Grpc__Job__JobStatusBlock *file = status->jobstatusblock[i];
         bool failed = text_or_empty(file->filepathfailed)[0] != '\0';

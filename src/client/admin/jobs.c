@@ -31,7 +31,7 @@ enum alx_code alx_job_load(struct alx_fs *fs, const char *path,
     Alluxd__Jobs__Load load = ALLUXD__JOBS__LOAD__INIT;
     char normal[PATH_BUFFER_BYTES];
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxd__Jobs__SubmitResponse *reply = NULL;
     struct alx_load_options options;
     enum alx_code code = OPTIONS_COPY(&options, wanted, together_bytes, err);
 
@@ -59,8 +59,8 @@ enum alx_code alx_job_load(struct alx_fs *fs, const char *path,
                        &alluxd__jobs__submit_response__descriptor, &arena, &reply, err);
     }
     if (code == ALX_OK) {
-        *out_id = ((Alluxd__Jobs__SubmitResponse *)reply)->id;
-        *out_new = ((Alluxd__Jobs__SubmitResponse *)reply)->is_new;
+        *out_id = reply->id;
+        *out_new = reply->is_new;
         arena_free(arena);
     }
     return code;
@@ -75,7 +75,7 @@ static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const ch
     Alluxd__Jobs__Copy copy = ALLUXD__JOBS__COPY__INIT;
     char from[PATH_BUFFER_BYTES], to[PATH_BUFFER_BYTES];
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxd__Jobs__SubmitResponse *reply = NULL;
     struct deadline deadline;
     struct alx_copy_options options;
     enum alx_code code = OPTIONS_COPY(&options, wanted, bandwidth_bytes, err);
@@ -106,7 +106,7 @@ static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const ch
     code = fs_call(fs, SERVICE "Submit", &request.base, &alluxd__jobs__submit_response__descriptor,
                    &arena, &reply, err);
     if (code == ALX_OK) {
-        *out_id = ((Alluxd__Jobs__SubmitResponse *)reply)->id;
+        *out_id = reply->id;
         arena_free(arena);
     }
     return code;
@@ -174,19 +174,18 @@ enum alx_code alx_job_get(struct alx_fs *fs, int64_t id, struct alx_job **out_jo
                           struct alx_error *err)
 {
     Alluxd__Jobs__GetJobsRequest request = ALLUXD__JOBS__GET_JOBS_REQUEST__INIT;
-    const Alluxd__Jobs__GetJobsResponse *response;
     struct job_holder *job_holder = calloc(1, sizeof(*job_holder));
-    ProtobufCMessage *reply;
+    const Alluxd__Jobs__GetJobsResponse *response = NULL;
     enum alx_code code;
 
     if (job_holder == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     request.id = id;
-    code = fs_call(fs, SERVICE "GetJobs", &request.base,
-                   &alluxd__jobs__get_jobs_response__descriptor, &job_holder->arena, &reply, err);
+    code =
+        fs_call(fs, SERVICE "GetJobs", &request.base, &alluxd__jobs__get_jobs_response__descriptor,
+                &job_holder->arena, &response, err);
     if (code == ALX_OK) {
-        response = (const Alluxd__Jobs__GetJobsResponse *)reply;
         code = response->n_jobs == 0
                    ? alx_fail(err, ALX_NOT_FOUND, "there is no job %lld", (long long)id)
                    : parse_job(response->jobs[0], job_holder, err);
@@ -214,14 +213,14 @@ enum alx_code alx_job_cancel(struct alx_fs *fs, int64_t id, bool *out_stopped,
 {
     Alluxd__Jobs__CancelRequest request = ALLUXD__JOBS__CANCEL_REQUEST__INIT;
     struct arena *arena;
-    ProtobufCMessage *reply;
+    const Alluxd__Jobs__CancelResponse *reply = NULL;
     enum alx_code code;
 
     request.id = id;
     code = fs_call(fs, SERVICE "Cancel", &request.base, &alluxd__jobs__cancel_response__descriptor,
                    &arena, &reply, err);
     if (code == ALX_OK) {
-        *out_stopped = ((Alluxd__Jobs__CancelResponse *)reply)->stopped;
+        *out_stopped = reply->stopped;
         arena_free(arena);
     }
     return code;
@@ -249,7 +248,7 @@ enum alx_code alx_job_load_report(struct alx_fs *fs, const char *path,
     char normal[PATH_BUFFER_BYTES];
     Alluxio__Grpc__File__JobDescription description = load_at(normal);
     struct arena *arena;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__File__GetJobProgressPResponse *reply = NULL;
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
     wire.has_format = wire.has_verbose = true;
@@ -264,8 +263,7 @@ enum alx_code alx_job_load_report(struct alx_fs *fs, const char *path,
                        err);
     }
     if (code == ALX_OK) {
-        const char *report =
-            ((Alluxio__Grpc__File__GetJobProgressPResponse *)reply)->progressreport;
+        const char *report = reply->progressreport;
 
         *out_report = strdup(report == NULL ? "" : report);
         code =
@@ -282,7 +280,7 @@ enum alx_code alx_job_load_stop(struct alx_fs *fs, const char *path, bool *out_s
     char normal[PATH_BUFFER_BYTES];
     Alluxio__Grpc__File__JobDescription description = load_at(normal);
     struct arena *arena;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__File__StopJobPResponse *reply = NULL;
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
     request.jobdescription = &description;
@@ -291,7 +289,7 @@ enum alx_code alx_job_load_stop(struct alx_fs *fs, const char *path, bool *out_s
                        &alluxio__grpc__file__stop_job_presponse__descriptor, &arena, &reply, err);
     }
     if (code == ALX_OK) {
-        *out_stopped = ((Alluxio__Grpc__File__StopJobPResponse *)reply)->jobstopped;
+        *out_stopped = reply->jobstopped;
         arena_free(arena);
     }
     return code;

@@ -280,7 +280,7 @@ static enum alx_code send_make_file(struct delegated_create *file, const struct 
     struct delegation_request wish;
     struct create_wire wire;
     struct arena *arena = NULL;
-    ProtobufCMessage *message = NULL;
+    const Alluxd__Posix__MakeFilePResponse *reply = NULL;
     enum alx_code code;
 
     options.mode = status->mode;
@@ -299,9 +299,7 @@ static enum alx_code send_make_file(struct delegated_create *file, const struct 
     request.creation_time_ms = status->creation_time_ms;
     request.delegation = delegations_request(delegations, file->directory->path, false, &wish);
     code = fs_call(delegations->fs, "/alluxd.posix.PosixService/MakeFile", &request.base,
-                   &alluxd__posix__make_file_presponse__descriptor, &arena, &message, err);
-    const Alluxd__Posix__MakeFilePResponse *reply =
-        (const Alluxd__Posix__MakeFilePResponse *)message;
+                   &alluxd__posix__make_file_presponse__descriptor, &arena, &reply, err);
 
     delegations_apply_reply(delegations, &wish, code == ALX_OK ? reply->delegation : NULL,
                             code == ALX_OK ? reply->containers : NULL, NULL);

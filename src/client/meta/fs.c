@@ -387,10 +387,11 @@ void fs_mark_request(const struct alx_fs *fs, ProtobufCMessage *message)
 
 enum alx_code fs_call(struct alx_fs *fs, const char *path, ProtobufCMessage *message,
                       const ProtobufCMessageDescriptor *reply_type, struct arena **out_arena,
-                      ProtobufCMessage **out_reply, struct alx_error *err)
+                      void *out_reply, struct alx_error *err)
 {
     struct deadline deadline;
     struct arena *arena = NULL;
+    ProtobufCMessage *reply;
     enum alx_code code = fs_begin(fs, &deadline, err);
 
     *out_arena = NULL;
@@ -403,24 +404,28 @@ enum alx_code fs_call(struct alx_fs *fs, const char *path, ProtobufCMessage *mes
     }
     fs_mark_request(fs, message);
     io_metrics_add(fs->io_metrics, IO_MASTER_REQUESTS, 1);
-    code = master_call(fs->master, &deadline, path, message, reply_type, arena, out_reply, err);
+    code = master_call(fs->master, &deadline, path, message, reply_type, arena, &reply, err);
     if (code != ALX_OK) {
         arena_free(arena);
         return code;
     }
     *out_arena = arena;
+    memcpy(out_reply, &reply, sizeof(reply));
     return ALX_OK;
 }
 
 enum alx_code fs_call_only(struct alx_fs *fs, const char *path, ProtobufCMessage *message,
-                           const ProtobufCMessageDescriptor *reply_type, struct alx_error *err)
+                           struct alx_error *err)
 {
-    struct arena *arena = NULL;
-    ProtobufCMessage *reply = NULL;
-    enum alx_code code = fs_call(fs, path, message, reply_type, &arena, &reply, err);
+    struct deadline deadline;
+    enum alx_code code = fs_begin(fs, &deadline, err);
 
-    arena_free(arena);
-    return code;
+    if (code != ALX_OK) {
+        return code;
+    }
+    fs_mark_request(fs, message);
+    io_metrics_add(fs->io_metrics, IO_MASTER_REQUESTS, 1);
+    return master_call(fs->master, &deadline, path, message, NULL, NULL, NULL, err);
 }
 
 Alluxio__Grpc__File__FsOpPId fs_operation_id(struct alx_fs *fs)

@@ -64,8 +64,7 @@ static enum alx_code prepare_create(struct alx_fs *fs, const char *path,
 static enum alx_code call_create(struct alx_fs *fs, const char *path, const char *method,
                                  ProtobufCMessage *request,
                                  const ProtobufCMessageDescriptor *reply_type,
-                                 struct arena **out_arena, ProtobufCMessage **out_reply,
-                                 struct alx_error *err)
+                                 struct arena **out_arena, void *out_reply, struct alx_error *err)
 {
     struct delegated *directory = delegations_begin_add(fs->delegations, path);
     enum alx_code code = fs_call(fs, method, request, reply_type, out_arena, out_reply, err);
@@ -95,7 +94,7 @@ enum alx_code alx_fs_mkdir(struct alx_fs *fs, const char *path,
     struct delegation_request wish;
     struct mkdir_wire wire;
     struct arena *arena = NULL;
-    ProtobufCMessage *message = NULL;
+    const Alluxd__Posix__MakeDirectoryPResponse *reply = NULL;
     char normal[PATH_BUFFER_BYTES];
     struct alx_mkdir_options options;
     enum alx_code code = prepare_create(fs, path, wanted, &options, normal, err);
@@ -107,18 +106,18 @@ enum alx_code alx_fs_mkdir(struct alx_fs *fs, const char *path,
     request.path = plain.path = normal;
     request.options = plain.options = &wire.options;
     if (out_status == NULL && !options.delegate) { /* the empty reply is cheaper */
+        const Alluxio__Grpc__File__CreateDirectoryPResponse *empty;
+
         code = call_create(fs, normal, FS_SERVICE "CreateDirectory", &plain.base,
                            &alluxio__grpc__file__create_directory_presponse__descriptor, &arena,
-                           &message, err);
+                           &empty, err);
         arena_free(arena);
         return code;
     }
     request.delegation =
         delegations_request(options.delegate ? fs->delegations : NULL, normal, true, &wish);
     code = call_create(fs, normal, POSIX_SERVICE "MakeDirectory", &request.base,
-                       &alluxd__posix__make_directory_presponse__descriptor, &arena, &message, err);
-    const Alluxd__Posix__MakeDirectoryPResponse *reply =
-        (const Alluxd__Posix__MakeDirectoryPResponse *)message;
+                       &alluxd__posix__make_directory_presponse__descriptor, &arena, &reply, err);
 
     if (code == ALX_OK) {
         code = parse_created(normal, reply->file_info, &status, err);
@@ -141,7 +140,7 @@ enum alx_code alx_fs_make_link(struct alx_fs *fs, const char *target, const char
     Alluxd__Posix__MakeLinkPRequest request = ALLUXD__POSIX__MAKE_LINK_PREQUEST__INIT;
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(fs);
     struct arena *arena = NULL;
-    ProtobufCMessage *message = NULL;
+    const Alluxd__Posix__MakeLinkPResponse *reply = NULL;
     char normal[PATH_BUFFER_BYTES];
     struct alx_mkdir_options options;
     enum alx_code code = prepare_create(fs, path, wanted, &options, normal, err);
@@ -157,9 +156,7 @@ enum alx_code alx_fs_make_link(struct alx_fs *fs, const char *target, const char
     request.group = (char *)(uintptr_t)options.group;
     request.operation_id = &operation;
     code = call_create(fs, normal, POSIX_SERVICE "MakeLink", &request.base,
-                       &alluxd__posix__make_link_presponse__descriptor, &arena, &message, err);
-    const Alluxd__Posix__MakeLinkPResponse *reply =
-        (const Alluxd__Posix__MakeLinkPResponse *)message;
+                       &alluxd__posix__make_link_presponse__descriptor, &arena, &reply, err);
 
     if (code == ALX_OK && out_status != NULL) {
         code = parse_created(normal, reply->file_info, out_status, err);
@@ -211,8 +208,7 @@ enum alx_code alx_fs_delete(struct alx_fs *fs, const char *path,
     wire.has_folder = options.kind != ALX_DELETE_ANY;
     wire.folder = options.kind == ALX_DELETE_DIRECTORY;
     delegations_begin_remove(fs->delegations, normal, &removal);
-    code = fs_call_only(fs, FS_SERVICE "Remove", &request.base,
-                        &alluxio__grpc__file__delete_presponse__descriptor, err);
+    code = fs_call_only(fs, FS_SERVICE "Remove", &request.base, err);
     delegations_end_remove(fs->delegations, &removal, normal, code == ALX_OK);
     delegations_forget(fs->delegations, normal);
     fs_changed(fs, normal, options.recursive);
@@ -236,8 +232,7 @@ static enum alx_code rename_plain(struct alx_fs *fs, char *from, char *to, struc
     wire.commonoptions = &common;
     wire.has_persist = true;
     wire.persist = conf_bool(fs->conf, CONF_ALLUXIO_USER_FILE_PERSIST_ON_RENAME);
-    return fs_call_only(fs, FS_SERVICE "Rename", &request.base,
-                        &alluxio__grpc__file__rename_presponse__descriptor, err);
+    return fs_call_only(fs, FS_SERVICE "Rename", &request.base, err);
 }
 
 static enum alx_code rename_replace(struct alx_fs *fs, char *from, char *to,
@@ -279,8 +274,7 @@ static enum alx_code rename_replace(struct alx_fs *fs, char *from, char *to,
         method = POSIX_SERVICE "CommitInPlace";
         message = &committing.base;
     }
-    code = fs_call_only(fs, method, message, &alluxd__posix__rename_replace_presponse__descriptor,
-                        err);
+    code = fs_call_only(fs, method, message, err);
     if (code == ALX_FAILED_PRECONDITION && err->posix == 0) {
         err->posix = ENOTEMPTY;
     } else if (code == ALX_ABORTED && err->posix == 0) {
@@ -339,7 +333,7 @@ static enum alx_code request_replace_lock(struct alx_fs *fs, char *path, uint32_
     Alluxd__Posix__TakeTurnPRequest request = ALLUXD__POSIX__TAKE_TURN_PREQUEST__INIT;
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(fs);
     struct arena *arena = NULL;
-    ProtobufCMessage *reply = NULL;
+    const Alluxd__Posix__TakeTurnPResponse *reply = NULL;
     enum alx_code code;
 
     request.path = path;
@@ -349,7 +343,7 @@ static enum alx_code request_replace_lock(struct alx_fs *fs, char *path, uint32_
     code = fs_call(fs, POSIX_SERVICE "TakeTurn", &request.base,
                    &alluxd__posix__take_turn_presponse__descriptor, &arena, &reply, err);
     if (code == ALX_OK) {
-        *out_wait_ms = ((const Alluxd__Posix__TakeTurnPResponse *)reply)->wait_ms;
+        *out_wait_ms = reply->wait_ms;
         arena_free(arena);
     }
     return code;
@@ -427,8 +421,7 @@ static enum alx_code set_times(struct alx_fs *fs, char *path,
         request.access_time_ms = times_to_ms(attributes->access_time_ns);
         request.access_time_rest_ns = times_rest_ns(attributes->access_time_ns);
     }
-    return fs_call_only(fs, POSIX_SERVICE "SetTimes", &request.base,
-                        &alluxd__posix__set_times_presponse__descriptor, err);
+    return fs_call_only(fs, POSIX_SERVICE "SetTimes", &request.base, err);
 }
 
 static enum alx_code set_others(struct alx_fs *fs, char *path,
@@ -472,8 +465,7 @@ static enum alx_code set_others(struct alx_fs *fs, char *path,
     wire.replicationmax = attributes->replication_max;
     wire.has_recursive = true;
     wire.recursive = attributes->recursive;
-    return fs_call_only(fs, FS_SERVICE "SetAttribute", &request.base,
-                        &alluxio__grpc__file__set_attribute_presponse__descriptor, err);
+    return fs_call_only(fs, FS_SERVICE "SetAttribute", &request.base, err);
 }
 
 enum alx_code alx_fs_set_attributes(struct alx_fs *fs, const char *path,
@@ -589,8 +581,7 @@ enum alx_code alx_fs_set_acl(struct alx_fs *fs, const char *path,
     request.entries = list;
     request.n_entries = options.entry_count;
     request.options = &wire;
-    code = fs_call_only(fs, FS_SERVICE "SetAcl", &request.base,
-                        &alluxio__grpc__file__set_acl_presponse__descriptor, err);
+    code = fs_call_only(fs, FS_SERVICE "SetAcl", &request.base, err);
     delegations_invalidate(fs->delegations, normal, options.recursive);
     fs_changed(fs, normal, options.recursive);
 out:
@@ -614,8 +605,7 @@ static enum alx_code call_free(struct alx_fs *fs, const char *path,
     request.path = normal;
     request.options = options;
     options->has_recursive = true;
-    code = fs_call_only(fs, FS_SERVICE "Free", &request.base,
-                        &alluxio__grpc__file__free_presponse__descriptor, err);
+    code = fs_call_only(fs, FS_SERVICE "Free", &request.base, err);
     fs_changed(fs, normal, options->recursive);
     return code;
 }
@@ -661,9 +651,7 @@ enum alx_code alx_fs_persist(struct alx_fs *fs, const char *path, int64_t wait_m
     request.options = &options;
     options.has_persistencewaittime = true;
     options.persistencewaittime = wait_ms;
-    code =
-        fs_call_only(fs, FS_SERVICE "ScheduleAsyncPersistence", &request.base,
-                     &alluxio__grpc__file__schedule_async_persistence_presponse__descriptor, err);
+    code = fs_call_only(fs, FS_SERVICE "ScheduleAsyncPersistence", &request.base, err);
     fs_changed(fs, normal, false);
     return code;
 }
@@ -680,8 +668,7 @@ static enum alx_code set_mount(struct alx_fs *fs, const char *path, const char *
     Alluxio__Grpc__File__MountPOptions wire = ALLUXIO__GRPC__FILE__MOUNT_POPTIONS__INIT;
     Alluxio__Grpc__File__MountPOptions__PropertiesEntry *entries;
     Alluxio__Grpc__File__MountPOptions__PropertiesEntry **list;
-    const Alluxio__Grpc__File__MountPResponse *mounted; /* both replies have the same fields */
-    ProtobufCMessage *reply = NULL;
+    const Alluxio__Grpc__File__MountPResponse *mounted = NULL; /* UpdateMount has the same reply */
     struct arena *arena = NULL;
     char normal[PATH_BUFFER_BYTES];
     struct alx_mount_options options;
@@ -716,8 +703,7 @@ static enum alx_code set_mount(struct alx_fs *fs, const char *path, const char *
     mount.options = update.options = &wire;
     code = fs_call(fs, ufs_uri != NULL ? FS_SERVICE "Mount" : FS_SERVICE "UpdateMount",
                    ufs_uri != NULL ? &mount.base : &update.base,
-                   &alluxio__grpc__file__mount_presponse__descriptor, &arena, &reply, err);
-    mounted = (const Alluxio__Grpc__File__MountPResponse *)reply;
+                   &alluxio__grpc__file__mount_presponse__descriptor, &arena, &mounted, err);
     for (size_t i = 0; code == ALX_OK && options.warn != NULL && i < mounted->n_warnings; i++) {
         options.warn(mounted->warnings[i]);
     }
@@ -751,8 +737,7 @@ enum alx_code alx_fs_unmount(struct alx_fs *fs, const char *path, struct alx_err
         return code;
     }
     request.alluxiopath = normal;
-    code = fs_call_only(fs, FS_SERVICE "Unmount", &request.base,
-                        &alluxio__grpc__file__unmount_presponse__descriptor, err);
+    code = fs_call_only(fs, FS_SERVICE "Unmount", &request.base, err);
     fs_changed(fs, normal, true);
     return code;
 }
@@ -792,17 +777,14 @@ enum alx_code alx_fs_mounts(struct alx_fs *fs, alx_mount_fn visit, void *context
     Alluxio__Grpc__File__GetMountTablePRequest request =
         ALLUXIO__GRPC__FILE__GET_MOUNT_TABLE_PREQUEST__INIT;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply = NULL;
+    const Alluxio__Grpc__File__GetMountTablePResponse *table = NULL;
     enum alx_code code =
         fs_call(fs, FS_SERVICE "GetMountTable", &request.base,
-                &alluxio__grpc__file__get_mount_table_presponse__descriptor, &arena, &reply, err);
+                &alluxio__grpc__file__get_mount_table_presponse__descriptor, &arena, &table, err);
 
     if (code != ALX_OK) {
         return code;
     }
-    const Alluxio__Grpc__File__GetMountTablePResponse *table =
-        (const Alluxio__Grpc__File__GetMountTablePResponse *)reply;
-
     for (size_t i = 0; i < table->n_mountpoints && code == ALX_OK; i++) {
         if (table->mountpoints[i]->key != NULL && table->mountpoints[i]->value != NULL) {
             code = visit_mount(table->mountpoints[i]->key, table->mountpoints[i]->value, visit,
@@ -818,7 +800,7 @@ enum alx_code alx_fs_space(struct alx_fs *fs, struct alx_space *out_space, struc
     Alluxio__Grpc__Block__GetBlockMasterInfoPOptions request =
         ALLUXIO__GRPC__BLOCK__GET_BLOCK_MASTER_INFO_POPTIONS__INIT;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply = NULL;
+    const Alluxio__Grpc__Block__GetBlockMasterInfoPResponse *reply = NULL;
     enum alx_code code = fs_call(
         fs, "/alluxio.grpc.block.BlockMasterClientService/GetBlockMasterInfo", &request.base,
         &alluxio__grpc__block__get_block_master_info_presponse__descriptor, &arena, &reply, err);
@@ -826,8 +808,7 @@ enum alx_code alx_fs_space(struct alx_fs *fs, struct alx_space *out_space, struc
     if (code != ALX_OK) {
         return code;
     }
-    const Alluxio__Grpc__Block__BlockMasterInfo *info =
-        ((const Alluxio__Grpc__Block__GetBlockMasterInfoPResponse *)reply)->blockmasterinfo;
+    const Alluxio__Grpc__Block__BlockMasterInfo *info = reply->blockmasterinfo;
 
     if (info == NULL) {
         code = alx_fail(err, ALX_INTERNAL, "GetBlockMasterInfo: the reply is empty");

@@ -63,16 +63,14 @@ void fs_mark_request(const struct alx_fs *fs, ProtobufCMessage *message);
  * @path. */
 bool fs_matches_expected(const char *path, size_t path_bytes, int64_t id);
 /* Make one call to the master. The caller frees *out_arena (NULL on failure), which holds the
- * reply. */
+ * reply. @out_reply is the address of a pointer to a message of @reply_type. */
 ALX_MUST_USE enum alx_code fs_call(struct alx_fs *fs, const char *path, ProtobufCMessage *message,
                                    const ProtobufCMessageDescriptor *reply_type,
-                                   struct arena **out_arena, ProtobufCMessage **out_reply,
+                                   struct arena **out_arena, void *out_reply,
                                    struct alx_error *err);
 /* Like fs_call(), but discard the reply. */
 ALX_MUST_USE enum alx_code fs_call_only(struct alx_fs *fs, const char *path,
-                                        ProtobufCMessage *message,
-                                        const ProtobufCMessageDescriptor *reply_type,
-                                        struct alx_error *err);
+                                        ProtobufCMessage *message, struct alx_error *err);
 
 /* Return a new operation id, which makes a change idempotent (wire contract 1.9). Its first half is
  * the client id, by which the master recognizes the holder of a delegation. */

@@ -31,7 +31,7 @@ static enum alx_code fetch_status(struct alx_fs *fs, const char *path,
 {
     Alluxio__Grpc__File__GetStatusPRequest request = ALLUXIO__GRPC__FILE__GET_STATUS_PREQUEST__INIT;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply = NULL;
+    const Alluxio__Grpc__File__GetStatusPResponse *reply = NULL;
     uint64_t asked_ns = clock_mono_ns(clock_real());
     enum alx_code code;
 
@@ -45,8 +45,7 @@ static enum alx_code fetch_status(struct alx_fs *fs, const char *path,
     if (code != ALX_OK) {
         return code;
     }
-    const Alluxio__Grpc__File__FileInfo *info =
-        ((const Alluxio__Grpc__File__GetStatusPResponse *)reply)->fileinfo;
+    const Alluxio__Grpc__File__FileInfo *info = reply->fileinfo;
 
     code = info == NULL ? alx_fail(err, ALX_INTERNAL, "GetStatus of %s: the reply is empty", path)
                         : file_info_to_status(info, out_status, err);
@@ -167,7 +166,7 @@ static enum alx_code find_by_id(struct alx_fs *fs, int64_t file_id, int64_t orig
     request.has_grown = request.grown = origin_id != 0;
     for (unsigned attempt = 0; code == ALX_ABORTED && attempt < FIND_ATTEMPTS_MAX; attempt++) {
         struct arena *arena = NULL;
-        ProtobufCMessage *reply = NULL;
+        const Alluxio__Grpc__File__GetFilePathPResponse *reply = NULL;
 
         code =
             fs_call(fs, FS_SERVICE "GetFilePath", &request.base,
@@ -175,7 +174,7 @@ static enum alx_code find_by_id(struct alx_fs *fs, int64_t file_id, int64_t orig
         if (code != ALX_OK) {
             return code;
         }
-        const char *path = ((const Alluxio__Grpc__File__GetFilePathPResponse *)reply)->path;
+        const char *path = reply->path;
 
         code = get_status(fs, path == NULL ? "" : path, ALX_SYNC_DEFAULT, false, true, out_status,
                           err);
@@ -240,8 +239,7 @@ enum alx_code alx_fs_check_access(struct alx_fs *fs, const char *path, uint32_t 
     options.bits = (Alluxio__Grpc__Bits)((bits & 7u) + 1); /* the wire's value is the digit + 1 */
     request.path = normal;
     request.options = &options;
-    return fs_call_only(fs, FS_SERVICE "CheckAccess", &request.base,
-                        &alluxio__grpc__file__check_access_presponse__descriptor, err);
+    return fs_call_only(fs, FS_SERVICE "CheckAccess", &request.base, err);
 }
 
 enum alx_code alx_fs_exists(struct alx_fs *fs, const char *path, bool *out_exists,
@@ -348,7 +346,7 @@ static enum alx_code list_pages(struct listing *listing, struct list_request *li
     }
     while (code == ALX_OK && truncated && !listing->stopped) {
         struct arena *arena = NULL;
-        ProtobufCMessage *reply = NULL;
+        const Alluxio__Grpc__File__ListStatusPartialPResponse *page = NULL;
         uint64_t left = from->count_max == 0 ? LIST_PAGE : from->count_max - listing->visited;
 
         if (left == 0) {
@@ -366,12 +364,10 @@ static enum alx_code list_pages(struct listing *listing, struct list_request *li
                                                : POSIX_SERVICE "ListDirectory",
                        from->directory == NULL ? &by_path.base : &by_id.base,
                        &alluxio__grpc__file__list_status_partial_presponse__descriptor, &arena,
-                       &reply, err);
+                       &page, err);
         if (code != ALX_OK) {
             return code;
         }
-        const Alluxio__Grpc__File__ListStatusPartialPResponse *page =
-            (const Alluxio__Grpc__File__ListStatusPartialPResponse *)reply;
         const char *last =
             page->n_fileinfos == 0 ? NULL : page->fileinfos[page->n_fileinfos - 1]->name;
 
@@ -460,7 +456,6 @@ static enum alx_code list_stream(struct listing *listing, struct list_request *l
         ALLUXIO__GRPC__FILE__LIST_STATUS_PREQUEST__INIT;
     struct deadline deadline;
     struct backoff backoff;
-    struct alx_error stopped;
     enum alx_code code = fs_begin(listing->fs, &deadline, err);
 
     request.path = (char *)(uintptr_t)listing->path;
@@ -496,14 +491,12 @@ static enum alx_code list_stream(struct listing *listing, struct list_request *l
             return code;
         }
         master_link_lost(listing->fs->master);
-        code = deadline_sleep(&deadline, backoff_next_ms(&backoff), &stopped);
-        /* the last attempt's error is more useful */
-        if (code != ALX_OK && !error_is_interrupt(&stopped)) {
-            return alx_wrap(err, "gave up after %u attempts", backoff.attempts);
+        if (!deadline_pause(&deadline, backoff_next_ms(&backoff), err)) {
+            return error_is_interrupt(err)
+                       ? err->code
+                       : alx_wrap(err, "gave up after %u attempts", backoff.attempts);
         }
-        if (code != ALX_OK) {
-            *err = stopped;
-        }
+        code = ALX_OK;
     }
     return code;
 }

@@ -13,8 +13,7 @@ enum alx_code alx_fs_needs_sync(struct alx_fs *fs, const char *path, struct alx_
 
     if (code == ALX_OK) {
         request.path = normal;
-        code = fs_call_only(fs, FS_SERVICE "NeedsSync", &request.base,
-                            &alluxio__grpc__file__needs_sync_response__descriptor, err);
+        code = fs_call_only(fs, FS_SERVICE "NeedsSync", &request.base, err);
         fs_changed(fs, normal, true);
     }
     return code;
@@ -25,22 +24,20 @@ enum alx_code alx_fs_check_consistency(struct alx_fs *fs, const char *path, alx_
 {
     Alluxio__Grpc__File__CheckConsistencyPRequest request =
         ALLUXIO__GRPC__FILE__CHECK_CONSISTENCY_PREQUEST__INIT;
-    const Alluxio__Grpc__File__CheckConsistencyPResponse *response;
     char normal[PATH_BUFFER_BYTES];
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__File__CheckConsistencyPResponse *response = NULL;
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
     request.path = normal;
     if (code == ALX_OK) {
         code = fs_call(fs, FS_SERVICE "CheckConsistency", &request.base,
                        &alluxio__grpc__file__check_consistency_presponse__descriptor, &arena,
-                       &reply, err);
+                       &response, err);
     }
     if (code != ALX_OK) {
         return code;
     }
-    response = (const Alluxio__Grpc__File__CheckConsistencyPResponse *)reply;
     for (size_t i = 0; i < response->n_inconsistentpaths; i++) {
         visit(context, response->inconsistentpaths[i]);
     }
@@ -69,8 +66,6 @@ enum alx_code alx_fs_set_sync_point(struct alx_fs *fs, const char *path, bool on
     request.path = normal;
     request.options = &options;
     return fs_call_only(fs, on ? FS_SERVICE "StartSync" : FS_SERVICE "StopSync", &request.base,
-                        on ? &alluxio__grpc__file__start_sync_presponse__descriptor
-                           : &alluxio__grpc__file__stop_sync_presponse__descriptor,
                         err);
 }
 
@@ -79,17 +74,15 @@ enum alx_code alx_fs_sync_points(struct alx_fs *fs, alx_sync_point_fn visit, voi
 {
     Alluxio__Grpc__File__GetSyncPathListPRequest request =
         ALLUXIO__GRPC__FILE__GET_SYNC_PATH_LIST_PREQUEST__INIT;
-    const Alluxio__Grpc__File__GetSyncPathListPResponse *response;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply;
+    const Alluxio__Grpc__File__GetSyncPathListPResponse *response = NULL;
     enum alx_code code = fs_call(fs, FS_SERVICE "GetSyncPathList", &request.base,
                                  &alluxio__grpc__file__get_sync_path_list_presponse__descriptor,
-                                 &arena, &reply, err);
+                                 &arena, &response, err);
 
     if (code != ALX_OK) {
         return code;
     }
-    response = (const Alluxio__Grpc__File__GetSyncPathListPResponse *)reply;
     for (size_t i = 0; i < response->n_syncpaths; i++) {
         visit(context, text_or_empty(response->syncpaths[i]->syncpointuri),
               (enum alx_sync_state)response->syncpaths[i]->syncstatus);

@@ -7,6 +7,7 @@
 
 #include "alluxd/posix.pb-c.h"
 #include "alluxd/worker.pb-c.h"
+#include "client/status/file_info.h"
 #include "common/base/io.h"
 
 #define ARENA_BYTES (4u << 20) /* for a reply with 1 MiB of data */
@@ -78,22 +79,12 @@ uint64_t incomplete_reader_length(const struct incomplete_reader *incomplete_rea
 
 static struct worker *worker_at(struct alx_fs *fs, const Alluxd__Posix__GetWriterPResponse *reply)
 {
-    const Alluxio__Grpc__WorkerNetAddress *address =
-        reply->n_locations == 0 ? NULL : reply->locations[0]->workeraddress;
-    struct alx_location location;
+    struct alx_location at = {0};
 
-    if (address == NULL || address->host == NULL) {
-        return NULL;
+    if (reply->n_locations > 0) {
+        at = location_from_wire(reply->locations[0]->workerid, reply->locations[0]->workeraddress);
     }
-    location = (struct alx_location){
-        .worker_id = reply->locations[0]->workerid,
-        .host = address->host,
-        .port = (uint16_t)address->dataport,
-        .rpc_port = (uint16_t)address->rpcport,
-        .container_host = address->containerhost == NULL ? "" : address->containerhost,
-        .domain_socket_path = "",
-    };
-    return workers_nearest(fs->workers, &location, 1, true, NULL);
+    return at.host == NULL ? NULL : workers_nearest(fs->workers, &at, 1, true, NULL);
 }
 
 static enum alx_code find_worker(struct alx_fs *fs, int64_t file_id, struct worker **out_worker,
@@ -101,7 +92,7 @@ static enum alx_code find_worker(struct alx_fs *fs, int64_t file_id, struct work
 {
     Alluxd__Posix__GetWriterPRequest request = ALLUXD__POSIX__GET_WRITER_PREQUEST__INIT;
     struct arena *arena = NULL;
-    ProtobufCMessage *reply = NULL;
+    const Alluxd__Posix__GetWriterPResponse *reply = NULL;
     enum alx_code code;
 
     request.has_file_id = true;
@@ -111,7 +102,7 @@ static enum alx_code find_worker(struct alx_fs *fs, int64_t file_id, struct work
     if (code != ALX_OK) {
         return code;
     }
-    *out_worker = worker_at(fs, (const Alluxd__Posix__GetWriterPResponse *)reply);
+    *out_worker = worker_at(fs, reply);
     arena_free(arena);
     return *out_worker != NULL
                ? ALX_OK

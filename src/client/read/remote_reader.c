@@ -267,17 +267,12 @@ static enum alx_code read_piece(struct remote_reader *reader, const struct deadl
             FS_FILE_THERE) {
             return code; /* moved or deleted: retrying cannot help */
         }
-        struct alx_error stopped;
-
         failed.since_ms = failed.since_ms == 0 ? clock_mono_ms(clock_real()) : failed.since_ms;
         failed.not_found = code == ALX_NOT_FOUND;
-        if (deadline_sleep(deadline, backoff_next_ms(&backoff), &stopped) != ALX_OK) {
-            if (error_is_interrupt(&stopped)) {
-                *err = stopped;
-                return err->code;
-            }
-            return alx_wrap(err, "reading %s (%u attempts)", reader->status->path,
-                            backoff.attempts);
+        if (!deadline_pause(deadline, backoff_next_ms(&backoff), err)) {
+            return error_is_interrupt(err) ? err->code
+                                           : alx_wrap(err, "reading %s (%u attempts)",
+                                                      reader->status->path, backoff.attempts);
         }
     }
 }

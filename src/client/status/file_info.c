@@ -70,29 +70,39 @@ static const char *tier_value(const Alluxio__Grpc__WorkerNetAddress *address, co
     return NULL;
 }
 
-static void pack_location(struct packer *packer, struct alx_location *out,
-                          const Alluxio__Grpc__BlockLocation *location)
+struct alx_location location_from_wire(int64_t worker_id,
+                                       const Alluxio__Grpc__WorkerNetAddress *address)
 {
-    static const Alluxio__Grpc__WorkerNetAddress nowhere = ALLUXIO__GRPC__WORKER_NET_ADDRESS__INIT;
-    const Alluxio__Grpc__WorkerNetAddress *address =
-        location->workeraddress == NULL ? &nowhere : location->workeraddress;
-    const char *node = tier_value(address, "node"), *rack = tier_value(address, "rack");
-    struct alx_location filled = {
-        .worker_id = location->workerid,
-        .host = pack_text(packer, address->host),
+    if (address == NULL) {
+        return (struct alx_location){.worker_id = worker_id};
+    }
+    return (struct alx_location){
+        .worker_id = worker_id,
+        .host = address->host,
         .port = (uint16_t)address->dataport,
         .rpc_port = (uint16_t)address->rpcport,
         .web_port = (uint16_t)address->webport,
-        .container_host = pack_text(packer, address->containerhost),
-        .domain_socket_path = pack_text(packer, address->domainsocketpath),
-        .node = node == NULL ? NULL : pack_text(packer, node),
-        .rack = rack == NULL ? NULL : pack_text(packer, rack),
-        .tier = pack_text(packer, location->tieralias),
-        .medium = pack_text(packer, location->mediumtype),
+        .container_host = address->containerhost,
+        .domain_socket_path = address->domainsocketpath,
+        .node = tier_value(address, "node"),
+        .rack = tier_value(address, "rack"),
     };
+}
 
+static void pack_location(struct packer *packer, struct alx_location *out,
+                          const Alluxio__Grpc__BlockLocation *location)
+{
+    struct alx_location at = location_from_wire(location->workerid, location->workeraddress);
+
+    at.host = pack_text(packer, at.host);
+    at.container_host = pack_text(packer, at.container_host);
+    at.domain_socket_path = pack_text(packer, at.domain_socket_path);
+    at.node = at.node == NULL ? NULL : pack_text(packer, at.node);
+    at.rack = at.rack == NULL ? NULL : pack_text(packer, at.rack);
+    at.tier = pack_text(packer, location->tieralias);
+    at.medium = pack_text(packer, location->mediumtype);
     if (out != NULL) {
-        *out = filled;
+        *out = at;
     }
 }
 

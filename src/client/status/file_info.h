@@ -11,6 +11,10 @@ ALX_MUST_USE enum alx_code file_info_to_status(const Alluxio__Grpc__File__FileIn
                                                struct alx_status **out_status,
                                                struct alx_error *err);
 
+/* Convert @address, which may be NULL. The strings are borrowed from it, and NULL if absent. */
+struct alx_location location_from_wire(int64_t worker_id,
+                                       const Alluxio__Grpc__WorkerNetAddress *address);
+
 /* The attributes of a locally created file, which is empty, incomplete and unpersisted. */
 struct local_file_attrs {
     int64_t file_id, mount_id;

@@ -20,7 +20,6 @@
 #define LAST_CALL_MS 1000
 #define IDLE_CALL_MS 500 /* without bytes to report, so that it barely delays an exit */
 #define RECHECK_MS 10000 /* how often to check for a changed interval */
-#define ARENA_BYTES 65536u
 
 static const struct {
     const char *name, *help;
@@ -109,7 +108,6 @@ static void send_metrics(struct io_metrics *io_metrics, bool last)
     struct identity identity = {0};
     uint64_t now[IO_COUNTS];
     bool has_bytes = false;
-    struct arena *arena;
     struct deadline deadline;
     struct alx_error error;
 
@@ -124,8 +122,7 @@ static void send_metrics(struct io_metrics *io_metrics, bool last)
         }
     }
     /* A short command that moved no data exits without a report. */
-    arena = last && !has_bytes && !io_metrics->listed ? NULL : arena_new(ARENA_BYTES);
-    if (arena == NULL) {
+    if (last && !has_bytes && !io_metrics->listed) {
         return;
     }
     add_identity(
@@ -140,8 +137,7 @@ static void send_metrics(struct io_metrics *io_metrics, bool last)
     request.options = &options;
     deadline_start(&deadline, !has_bytes ? IDLE_CALL_MS : last ? LAST_CALL_MS : CALL_MS, NULL);
     io_metrics->listed = master_call(io_metrics->master, &deadline, HEARTBEAT_PATH, &request.base,
-                                     NULL, arena, NULL, &error) == ALX_OK;
-    arena_free(arena);
+                                     NULL, NULL, NULL, &error) == ALX_OK;
     if (io_metrics->listed) {
         memcpy(io_metrics->reported, now, sizeof(now));
     } else {

@@ -18,9 +18,12 @@
 #include "alluxio/block_worker.pb-c.h"
 #include "alluxio/version.pb-c.h"
 #include "client/status/block_ref.h"
+#include "client/status/file_info.h"
+#include "common/base/array.h"
 #include "common/base/clock.h"
 #include "common/base/list.h"
 #include "common/base/map.h"
+#include "common/base/messages.h"
 #include "common/base/status.h"
 
 #define WORKERS_MAX 16384u
@@ -57,7 +60,7 @@ struct workers {
     bool listed;                  /* a list has been received */
     uint64_t fresh_until_ns;
     struct entry **entries; /* sorted by host and port */
-    size_t count;
+    size_t count, capacity;
 };
 
 enum alx_code workers_open(const struct conf *conf, struct rpc_client *client,
@@ -85,15 +88,6 @@ enum alx_code workers_open(const struct conf *conf, struct rpc_client *client,
     return ALX_OK;
 }
 
-static void free_texts(struct worker *worker)
-{
-    free((char *)(uintptr_t)worker->host);
-    free((char *)(uintptr_t)worker->container_host);
-    free((char *)(uintptr_t)worker->socket_path);
-    free((char *)(uintptr_t)worker->node);
-    free((char *)(uintptr_t)worker->rack);
-}
-
 static void free_entry(struct entry *entry)
 {
     if (entry != NULL) {
@@ -101,7 +95,8 @@ static void free_entry(struct entry *entry)
             rpc_channel_close(entry->data[i]);
         }
         rpc_channel_close(entry->rpc);
-        free_texts(&entry->worker);
+        free((char *)(uintptr_t)entry->worker.host);
+        free((char *)(uintptr_t)entry->worker.container_host);
         free(entry);
     }
 }
@@ -167,54 +162,30 @@ static int nearness_of(const struct workers *workers, const char *host, const ch
     return WORKER_NEAR_FAR;
 }
 
-static char *copy_text(const char *text)
+/* Add a worker that find_entry() does not know. NULL: out of memory, or too many workers. Under the
+ * lock. */
+static struct entry *add_entry(struct workers *workers, const struct alx_location *seen)
 {
-    return strdup(text == NULL ? "" : text);
-}
-
-struct worker_address { /* a worker from the list, or from a block location */
-    int64_t id;
-    const char *host, *container_host, *socket_path, *node, *rack;
-    int32_t port, rpc_port;
-};
-
-/* Find or add a worker. NULL: out of memory, or too many workers. Under the lock. */
-static struct entry *add_entry(struct workers *workers, const struct worker_address *seen)
-{
-    size_t slot = find_slot(workers, seen->host, (uint16_t)seen->port);
-    struct entry **grown;
+    size_t slot = find_slot(workers, seen->host, seen->port);
     struct entry *entry;
 
-    if (slot < workers->count &&
-        compare_entry(workers->entries[slot], seen->host, (uint16_t)seen->port) == 0) {
-        workers->entries[slot]->worker.id = seen->id;
-        return workers->entries[slot];
-    }
-    if (workers->count == WORKERS_MAX) {
+    if (workers->count == WORKERS_MAX ||
+        !ARRAY_RESERVE(workers->entries, workers->capacity, workers->count + 1)) {
         return NULL;
     }
-    grown = realloc(workers->entries, (workers->count + 1) * sizeof(struct entry *));
-    entry = grown == NULL ? NULL : calloc(1, sizeof(*entry));
-    if (grown != NULL) {
-        workers->entries = grown;
-    }
+    entry = calloc(1, sizeof(*entry));
     if (entry == NULL) {
         return NULL;
     }
     entry->worker = (struct worker){
-        .id = seen->id,
-        .host = copy_text(seen->host),
-        .container_host = copy_text(seen->container_host),
-        .socket_path = copy_text(seen->socket_path),
-        .node = copy_text(seen->node),
-        .rack = copy_text(seen->rack),
-        .port = (uint16_t)seen->port,
-        .rpc_port = (uint16_t)seen->rpc_port,
+        .id = seen->worker_id,
+        .host = strdup(seen->host),
+        .container_host = strdup(text_or_empty(seen->container_host)),
+        .port = seen->port,
+        .rpc_port = seen->rpc_port,
         .nearness = nearness_of(workers, seen->host, seen->node, seen->rack),
     };
-    if (entry->worker.host == NULL || entry->worker.container_host == NULL ||
-        entry->worker.socket_path == NULL || entry->worker.node == NULL ||
-        entry->worker.rack == NULL) {
+    if (entry->worker.host == NULL || entry->worker.container_host == NULL) {
         free_entry(entry);
         return NULL;
     }
@@ -223,17 +194,6 @@ static struct entry *add_entry(struct workers *workers, const struct worker_addr
     workers->entries[slot] = entry;
     workers->count++;
     return entry;
-}
-
-static const char *identity_value(const Alluxio__Grpc__TieredIdentity *identity, const char *tier)
-{
-    for (size_t i = 0; identity != NULL && i < identity->n_tiers; i++) {
-        if (identity->tiers[i]->tiername != NULL &&
-            strcmp(identity->tiers[i]->tiername, tier) == 0) {
-            return identity->tiers[i]->value;
-        }
-    }
-    return NULL;
 }
 
 /* Under the lock. */
@@ -246,24 +206,17 @@ static void apply_list(struct workers *workers,
     }
     for (size_t i = 0; i < list->n_workerinfos; i++) {
         const Alluxio__Grpc__Block__WorkerInfo *info = list->workerinfos[i];
-        const Alluxio__Grpc__WorkerNetAddress *address = info->address;
+        const struct alx_location at = location_from_wire(info->id, info->address);
         struct entry *entry;
 
-        if (address == NULL || address->host == NULL || address->host[0] == '\0' ||
-            address->dataport <= 0 || address->dataport > UINT16_MAX) {
+        if (at.host == NULL || at.host[0] == '\0' || info->address->dataport <= 0 ||
+            info->address->dataport > UINT16_MAX) {
             continue; /* no usable address */
         }
-        entry = add_entry(workers, &(struct worker_address){
-                                       .id = info->id,
-                                       .host = address->host,
-                                       .container_host = address->containerhost,
-                                       .socket_path = address->domainsocketpath,
-                                       .node = identity_value(address->tieredidentity, "node"),
-                                       .rack = identity_value(address->tieredidentity, "rack"),
-                                       .port = address->dataport,
-                                       .rpc_port = address->rpcport,
-                                   });
+        entry = find_entry(workers, at.host, at.port);
+        entry = entry != NULL ? entry : add_entry(workers, &at);
         if (entry != NULL) {
+            entry->worker.id = info->id;
             entry->worker.live = true;
             entry->worker.capacity_bytes = (uint64_t)info->capacitybytes;
             entry->worker.used_bytes = (uint64_t)info->usedbytes;
@@ -583,16 +536,7 @@ struct worker *workers_nearest(struct workers *workers, const struct alx_locatio
         }
         entry = find_entry(workers, at->host, at->port);
         if (entry == NULL) {
-            entry = add_entry(workers, &(struct worker_address){
-                                           .id = at->worker_id,
-                                           .host = at->host,
-                                           .container_host = at->container_host,
-                                           .socket_path = at->domain_socket_path,
-                                           .node = at->node,
-                                           .rack = at->rack,
-                                           .port = at->port,
-                                           .rpc_port = at->rpc_port,
-                                       });
+            entry = add_entry(workers, at);
         }
         if (entry == NULL || &entry->worker == except) {
             continue;

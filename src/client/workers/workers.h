@@ -13,7 +13,7 @@ struct workers;
 
 struct worker {
     _Atomic int64_t id; /* changes when the worker is formatted */
-    const char *host, *container_host, *socket_path, *node, *rack;
+    const char *host, *container_host;
     uint16_t port; /* data */
     uint16_t rpc_port;
     int nearness; /* WORKER_NEAR_* */

@@ -80,7 +80,6 @@ static enum alx_code pick_worker(struct write_stream *stream, struct alx_error *
     for (;;) {
         enum alx_code code = workers_pick(fs->workers, &deadline, write_stream_policy(fs),
                                           &stream->ask, &stream->worker, err);
-        struct alx_error stopped;
 
         if (code == ALX_OK && stream->worker == stream->full) {
             return alx_fail_posix(
@@ -91,10 +90,7 @@ static enum alx_code pick_worker(struct write_stream *stream, struct alx_error *
         if (code != ALX_UNAVAILABLE || workers_are_unavailable(fs->workers, err)) {
             return code;
         }
-        if (deadline_sleep(&deadline, backoff_next_ms(&backoff), &stopped) != ALX_OK) {
-            if (error_is_interrupt(&stopped)) {
-                *err = stopped;
-            }
+        if (!deadline_pause(&deadline, backoff_next_ms(&backoff), err)) {
             return err->code;
         }
     }
@@ -224,7 +220,6 @@ static enum alx_code restart_stream(struct write_stream *stream, struct deadline
                                     struct backoff *backoff, struct alx_error *err)
 {
     while (stream->keeps && (err->code == ALX_UNAVAILABLE || may_fit_elsewhere(stream, err))) {
-        struct alx_error stopped;
 
         if (backoff->attempts == 0) {
             fs_start_deadline(stream->fs, deadline,
@@ -233,13 +228,8 @@ static enum alx_code restart_stream(struct write_stream *stream, struct deadline
         }
         if (backoff_ufs_is_unavailable(
                 backoff, err, conf_ms(stream->fs->conf, CONF_ALLUXD_USER_UFS_RETRY_MAX_DURATION)) ||
-            workers_are_unavailable(stream->fs->workers, err)) {
-            break;
-        }
-        if (deadline_sleep(deadline, backoff_next_ms(backoff), &stopped) != ALX_OK) {
-            if (error_is_interrupt(&stopped)) {
-                *err = stopped;
-            }
+            workers_are_unavailable(stream->fs->workers, err) ||
+            !deadline_pause(deadline, backoff_next_ms(backoff), err)) {
             break;
         }
         LOG_DEBUG("event=write_restarted bytes=%zu reason=\"%s\"", stream->kept.length_bytes,
@@ -327,31 +317,34 @@ enum alx_code write_stream_send(struct write_stream *stream, const void *data, s
     return code;
 }
 
+/* Send a short @command in the middle of the stream. */
+static enum alx_code send_command(struct write_stream *stream, const struct deadline *deadline,
+                                  Alluxio__Grpc__Block__WriteRequestCommand *command,
+                                  struct alx_error *err)
+{
+    Alluxio__Grpc__Block__WriteRequest request = ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__INIT;
+
+    request.value_case = ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__VALUE_COMMAND;
+    request.command = command;
+    return call_send_message(stream->rpc, deadline, &request.base, err);
+}
+
 enum alx_code write_stream_skip(struct write_stream *stream, uint64_t hole_bytes,
                                 struct alx_error *err)
 {
     Alluxio__Grpc__Block__WriteRequestCommand command =
         ALLUXIO__GRPC__BLOCK__WRITE_REQUEST_COMMAND__INIT;
-    Alluxio__Grpc__Block__WriteRequest request = ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__INIT;
-    uint8_t packed[64];
     struct deadline deadline;
-    size_t bytes;
 
     stream->keeps = false; /* the buffer cannot represent holes */
     buf_deinit(&stream->kept);
     stream->sent_bytes += hole_bytes;
-    request.value_case = ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__VALUE_COMMAND;
-    request.command = &command;
     command.has_type = command.has_offset = true;
     command.type = ALLUXIO__GRPC__BLOCK__REQUEST_TYPE__UFS_FILE;
     command.offset = (int64_t)stream->sent_bytes;
-    ALX_ASSERT(protobuf_c_message_get_packed_size(&request.base) <= sizeof(packed));
-    bytes = protobuf_c_message_pack(&request.base, packed);
     start_write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_DATA_WRITE_TIMEOUT);
-    return call_send(stream->rpc, &deadline, (struct rpc_bytes){packed, bytes},
-                     (struct rpc_bytes){0}, err) == ALX_OK
-               ? ALX_OK
-               : note_failure(stream, err);
+    return send_command(stream, &deadline, &command, err) == ALX_OK ? ALX_OK
+                                                                    : note_failure(stream, err);
 }
 
 static enum alx_code parse_place(const struct write_stream *stream, struct rpc_bytes message,
@@ -381,20 +374,12 @@ enum alx_code write_stream_commit(struct write_stream *stream, struct cache_hand
 {
     Alluxio__Grpc__Block__WriteRequestCommand command =
         ALLUXIO__GRPC__BLOCK__WRITE_REQUEST_COMMAND__INIT;
-    Alluxio__Grpc__Block__WriteRequest request = ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__INIT;
-    uint8_t packed[64];
     struct rpc_bytes message;
     struct deadline deadline;
-    size_t bytes;
 
-    request.value_case = ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__VALUE_COMMAND;
-    request.command = &command;
     command.has_flush = command.flush = true;
-    ALX_ASSERT(protobuf_c_message_get_packed_size(&request.base) <= sizeof(packed));
-    bytes = protobuf_c_message_pack(&request.base, packed);
     start_write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_WRITER_CLOSE_TIMEOUT);
-    if (call_send(stream->rpc, &deadline, (struct rpc_bytes){packed, bytes}, (struct rpc_bytes){0},
-                  err) != ALX_OK ||
+    if (send_command(stream, &deadline, &command, err) != ALX_OK ||
         call_recv(stream->rpc, &deadline, &message, err) != ALX_OK) {
         return note_failure(stream, err);
     }

@@ -356,7 +356,7 @@ static enum alx_code next_block_id(struct writer *writer, int64_t *out_id, struc
     Alluxd__Posix__AddBlockPRequest request = ALLUXD__POSIX__ADD_BLOCK_PREQUEST__INIT;
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(writer->fs);
     struct arena *arena = NULL;
-    ProtobufCMessage *reply = NULL;
+    const Alluxio__Grpc__File__GetNewBlockIdForFilePResponse *reply = NULL;
     enum alx_code code;
 
     request.has_file_id = true;
@@ -366,7 +366,7 @@ static enum alx_code next_block_id(struct writer *writer, int64_t *out_id, struc
                    &alluxio__grpc__file__get_new_block_id_for_file_presponse__descriptor, &arena,
                    &reply, err);
     if (code == ALX_OK) {
-        *out_id = ((const Alluxio__Grpc__File__GetNewBlockIdForFilePResponse *)reply)->id;
+        *out_id = reply->id;
     }
     arena_free(arena);
     return code;

@@ -48,8 +48,7 @@ static enum alx_code complete_file(struct writer *writer, struct alx_error *err)
         persist.persistencewaittime = wait_ms;
         options.asyncpersistoptions = &persist;
     }
-    return fs_call_only(writer->fs, FS_SERVICE "CompleteFile", &request.base,
-                        &alluxio__grpc__file__complete_file_presponse__descriptor, err);
+    return fs_call_only(writer->fs, FS_SERVICE "CompleteFile", &request.base, err);
 }
 
 /* Get the id of the local worker, for when its commit reply had none. */
@@ -79,7 +78,7 @@ static enum alx_code send_commit(struct writer *writer, Alluxd__Posix__CommitFil
     char directory[PATH_BUFFER_BYTES];
     struct delegation_request wish;
     struct arena *arena = NULL;
-    ProtobufCMessage *message = NULL;
+    const Alluxd__Posix__CommitFilePResponse *reply = NULL;
     struct alx_status *status = NULL;
     struct alx_error ignored; /* the file is complete; only the delegation is lost */
     enum alx_code code;
@@ -88,9 +87,7 @@ static enum alx_code send_commit(struct writer *writer, Alluxd__Posix__CommitFil
     request->operation_id = &operation;
     request->delegation = delegations_request(delegations, directory, false, &wish);
     code = fs_call(writer->fs, "/alluxd.posix.PosixService/CommitFile", &request->base,
-                   &alluxd__posix__commit_file_presponse__descriptor, &arena, &message, err);
-    const Alluxd__Posix__CommitFilePResponse *reply =
-        (const Alluxd__Posix__CommitFilePResponse *)message;
+                   &alluxd__posix__commit_file_presponse__descriptor, &arena, &reply, err);
 
     if (code == ALX_OK && reply->delegation != NULL && reply->file_info != NULL &&
         file_info_to_status(reply->file_info, &status, &ignored) == ALX_OK) {

@@ -45,13 +45,8 @@ enum alx_code writer_reclaim_handle(struct writer *writer, bool waits, struct al
     code = try_reclaim(writer, &deadline, err);
     /* All waiters count from when the worker was first found unavailable. */
     while (code == ALX_UNAVAILABLE && cache_handle_client_unavailable_ms(fs->handles) < wait_ms) {
-        struct alx_error over;
-
-        if (deadline_sleep(&deadline, RETRY_PAUSE_MS, &over) != ALX_OK) {
-            if (error_is_interrupt(&over)) {
-                *err = over;
-                code = over.code;
-            }
+        if (!deadline_pause(&deadline, RETRY_PAUSE_MS, err)) {
+            code = err->code;
             break;
         }
         code = try_reclaim(writer, &deadline, err);

@@ -76,6 +76,19 @@ enum alx_code deadline_sleep(const struct deadline *deadline, uint32_t ms, struc
     return code;
 }
 
+bool deadline_pause(const struct deadline *deadline, uint32_t ms, struct alx_error *err)
+{
+    struct alx_error stopped;
+
+    if (deadline_sleep(deadline, ms, &stopped) == ALX_OK) {
+        return true;
+    }
+    if (error_is_interrupt(&stopped)) {
+        *err = stopped;
+    }
+    return false;
+}
+
 enum alx_code deadline_lock(const struct deadline *deadline, pthread_mutex_t *lock,
                             struct alx_error *err)
 {

@@ -27,6 +27,10 @@ ALX_MUST_USE enum alx_code deadline_check(const struct deadline *deadline, struc
 /* Sleep for @ms. Fails early like deadline_check() on an interrupt or expiry. */
 ALX_MUST_USE enum alx_code deadline_sleep(const struct deadline *deadline, uint32_t ms,
                                           struct alx_error *err);
+/* Sleep for @ms before retrying after the failure in @err. Returns false to give up. Only an
+ * interrupt replaces @err: the last attempt's error is more useful than the expiry. */
+ALX_MUST_USE bool deadline_pause(const struct deadline *deadline, uint32_t ms,
+                                 struct alx_error *err);
 
 /* Acquire @lock, whose holder may wait for a server beyond our deadline. Fails like
  * deadline_check(), without the lock. */
