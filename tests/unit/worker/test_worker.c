@@ -280,7 +280,7 @@ static void create_orphan(struct fixture *fixture, char out_path[PATH_MAX])
 {
     int fd;
 
-    (void)snprintf(out_path, PATH_MAX, "%s/tier/alluxioworker/.left/%" PRIu64 ".1.8.1",
+    (void)snprintf(out_path, PATH_MAX, "%s/tier/alluxioworker/.left/%" PRIu64 ".1.208.1.0.0.0",
                    fixture->place.root, id_file(5));
     fd = open(out_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
     assert_int_equal(write(fd, "left", 4), 4);

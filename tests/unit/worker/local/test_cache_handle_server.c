@@ -25,7 +25,8 @@ static void clients_see_files_leave_the_cache(void **state)
     assert_ok(departures_map(handle.fds[0], &departures, TEST_ERR));
     before[0] = departures_count(departures, id_file(7));
     before[1] = departures_count(departures, id_file(8));
-    assert_ok(store_remove_block(fixture.worker->store, id_block(7, 0), NULL, TEST_ERR));
+    /* The reader may still hold the block for a moment after its last reply. */
+    wait_until(store_remove_block(fixture.worker->store, id_block(7, 0), NULL, TEST_ERR) == ALX_OK);
     assert_int_not_equal(departures_count(departures, id_file(7)), before[0]);
     assert_int_equal(departures_count(departures, id_file(8)), before[1]);
     store_free_all(fixture.worker->store);
