@@ -315,7 +315,7 @@ def cut(log):
 
 
 def forget_votes(log):
-    """Damage the middle of the log's first write, which is a vote."""
+    """Damage the middle of the log's first write, which is normally a vote."""
     with open(log, "r+b") as file:
         file.seek(100)
         file.write(b"damaged")
@@ -327,8 +327,8 @@ def test_a_master_with_a_damaged_log_rejoins_after_a_format(masters, damage):
     """A backup of the log, or its undamaged part, would lack entries that the master
     acknowledged."""
     standby = masters.standbys()[0]
-    masters.node.alluxio("fs", "mkdir", "/a")
     wait_until(lambda: "journal_joined" in standby.master.text(), "the standby is a voter")
+    masters.node.alluxio("fs", "mkdir", "/a")
     standby.master.stop()
     damage(max((standby.work / "journal/raft").glob("*.log")))
     standby.start_master(wait=False)
