@@ -7,6 +7,7 @@
 #               for null, misaligned and overflowing pointers
 #   tsan        with ThreadSanitizer
 #   fuzz        only the libFuzzer programs, in build/fuzz/fuzz (requires clang)
+#   arm64       like release, but cross-compiled (requires scripts/install-deps.sh arm64)
 #
 # Further arguments are passed to CMake, which remembers them. For example, -DALLUXD_WERROR=ON turns
 # warnings into errors. JOBS sets the number of parallel compile jobs (default: one per core), and
@@ -21,10 +22,10 @@ fail() {
 kind=${1:-release}
 [ $# -gt 0 ] && shift
 case $kind in
-release | asan | asan-quick | tsan) targets=(all) ;;
+release | asan | asan-quick | tsan | arm64) targets=(all) ;;
 fuzz) targets=(fuzzers) ;;
 -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;
-*) fail "unknown build type \"$kind\": expected release, asan, asan-quick, tsan or fuzz" ;;
+*) fail "unknown build type \"$kind\": expected release, asan, asan-quick, tsan, fuzz or arm64" ;;
 esac
 [ -z "${TARGETS:-}" ] || read -ra targets <<<"$TARGETS"
 for tool in cmake ninja protoc-c; do

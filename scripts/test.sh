@@ -9,12 +9,14 @@
 #   fuzz        each fuzzer over its corpus, for FUZZ_SECONDS (default 5)
 #   java        the unmodified Alluxio 2.9.3 client and shell, and Hadoop's contract tests (fetched
 #               by Maven), against a node
+#   arm64       unit tests, cross-compiled and run under qemu-user
 #
 # The default stages are release and asan-quick. Without "all", the tests marked slow are left out,
 # unit tests run fewer iterations, and an in-memory S3 server stands in for Ceph.
 #
-# "all" runs release, asan, tsan, fuzz (60 s per fuzzer) and java (if Maven is installed). It runs
-# every end-to-end test with every parameter set, and under each sanitizer with one parameter set.
+# "all" runs release, asan, tsan, fuzz (60 s per fuzzer), java (if Maven is installed) and arm64
+# (after scripts/install-deps.sh arm64). It runs every end-to-end test with every parameter set, and
+# under each sanitizer with one parameter set.
 #
 # Missing packages are installed with scripts/install-deps.sh unless NO_INSTALL is set. The run ends
 # after DEADLINE_MINUTES: by default 30, or 240 if there are arguments.
@@ -91,6 +93,7 @@ unit() { # KIND
     local start=$SECONDS result which=()
     [ "$1" != tsan ] || [ -n "$all" ] || which=(--label-exclude long)
     [ "$1" != asan-quick ] || which=(--label-exclude slow)
+    [ "$1" != arm64 ] || which=(--tests-regex '^(unit|sim)/')
     # Run more tests in parallel than there are cores, because many of them mostly wait.
     run_ctest "$1" "unit-$1" -j $((cores * 4)) "${which[@]}" ||
         run_ctest "$1" "unit-$1-again" -j 1 --rerun-failed
@@ -197,6 +200,7 @@ stage() { # KIND
         sanitizers "$1"
         unit "$1" && e2e "$1"
         ;;
+    arm64) ALLUXD_QUICK=yes unit_timeout=1200 unit arm64 ;; # emulation is slow
     fuzz) fuzz ;;
     java) py release java tests/java ;;
     esac
@@ -243,9 +247,9 @@ else
 fi
 for kind; do
     case $kind in
-    release | asan-quick | asan | tsan | fuzz | java) ;;
+    release | asan-quick | asan | tsan | fuzz | java | arm64) ;;
     -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;
-    *) die "unknown stage \"$kind\": expected [all] release, asan-quick, asan, tsan, fuzz or java" ;;
+    *) die "unknown stage \"$kind\": expected [all] release, asan-quick, asan, tsan, fuzz, java or arm64" ;;
     esac
 done
 if [ $# -eq 0 ] && [ -z "$all" ]; then
@@ -257,10 +261,16 @@ elif [ $# -eq 0 ]; then
     else
         echo 'Skipping java: Maven not found (run scripts/install-deps.sh java)'
     fi
+    if [ -d build/arm64-root ]; then
+        set -- "$@" arm64
+    else
+        echo 'Skipping arm64: cross tools not found (run scripts/install-deps.sh arm64)'
+    fi
 fi
 if [ -z "${NO_INSTALL:-}" ]; then
     packages=(build test ${all:+ceph})
     [[ " $* " != *" fuzz "* ]] || packages+=(fuzz)
+    [[ " $* " != *" arm64 "* ]] || packages+=(arm64)
     timeout $((60 * minutes)) "$top/scripts/install-deps.sh" "${packages[@]}" || exit 1
 fi
 install_seconds=$SECONDS

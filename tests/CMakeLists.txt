@@ -8,6 +8,12 @@ if(HAVE_GOLD)
     add_link_options(-fuse-ld=gold -Wl,--build-id=none)
 endif()
 
+# alx_skip_test(NAME REASON): add a test that is reported as skipped.
+function(alx_skip_test name reason)
+    add_test(NAME ${name} COMMAND echo "skipped: ${reason}")
+    set_tests_properties(${name} PROPERTIES SKIP_REGULAR_EXPRESSION "skipped: ")
+endfunction()
+
 # Each tests/unit/<dir>/test_<module>.c is one cmocka program. It tests the same directory in src/
 # and links with that directory's library and its dependencies. Shared test helpers are in the
 # library's directory under tests/unit.
@@ -28,7 +34,13 @@ foreach(source ${unit_tests})
         add_executable(${program} ${source})
         target_include_directories(${program} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/unit/${top})
         target_link_libraries(${program} PRIVATE alx_${library} PkgConfig::cmocka)
-        add_test(NAME unit/${library}/${name} COMMAND ${program})
+        if(CMAKE_CROSSCOMPILING AND program MATCHES "^fuse_test_(mount|pages)|_state_crash$")
+            alx_skip_test(unit/${library}/${name} "qemu-user cannot execute a second arm64 program")
+        elseif(CMAKE_CROSSCOMPILING AND program STREQUAL "ufs_test_ufs_local_mounts")
+            alx_skip_test(unit/${library}/${name} "statx(2) returns no mount id under qemu-user")
+        else()
+            add_test(NAME unit/${library}/${name} COMMAND ${program})
+        endif()
         set_target_properties(${program} PROPERTIES RUNTIME_OUTPUT_DIRECTORY
             ${CMAKE_BINARY_DIR}/tests)
     endif()
@@ -83,8 +95,7 @@ file(GLOB_RECURSE formatted CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/*.[ch]
 if(CLANG_FORMAT AND NOT ALLUXD_SANITIZE)
     add_test(NAME format COMMAND ${CLANG_FORMAT} --dry-run -Werror ${formatted})
 elseif(NOT ALLUXD_SANITIZE)
-    add_test(NAME format COMMAND echo "skipped: clang-format-14 is not installed")
-    set_tests_properties(format PROPERTIES SKIP_REGULAR_EXPRESSION "skipped: ")
+    alx_skip_test(format "clang-format-14 is not installed")
 endif()
 
 # Check the .proto files against the table of Alluxio 2.9.3's descriptors. Use the system Python,

@@ -15,7 +15,7 @@ endforeach()
 install(FILES alluxio.bash-completion DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions RENAME alluxio)
 
 # Man pages: alluxio(1) is generated from the command tables, the others from --help output.
-if(NOT ALLUXD_SANITIZE)
+if(NOT ALLUXD_SANITIZE AND NOT CMAKE_CROSSCOMPILING)
     foreach(program alluxio alluxio-master alluxio-worker alluxio-fuse)
         set(section 8)
         set(argument ${program})

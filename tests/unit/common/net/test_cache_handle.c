@@ -224,6 +224,10 @@ static void more_descriptors_than_allowed_are_refused_and_closed(void **state)
     size_t count;
     char packet[16];
 
+    if (getenv("ALLUXD_QEMU") != NULL) {
+        print_message("qemu-user drops excess descriptors without MSG_CTRUNC\n");
+        skip();
+    }
     for (size_t i = 0; i <= CACHE_HANDLE_FDS_MAX; i++) {
         files[i] = make_file();
     }

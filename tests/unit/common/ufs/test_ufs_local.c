@@ -779,7 +779,9 @@ int main(void)
 
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
 
-    refuse_openat2();
+    if (!refuse_openat2()) {
+        return failed;
+    }
     cmocka_set_skip_filter("lists_each_of_a_hundred_thousand_entries_once"); /* too slow */
     return failed + cmocka_run_group_tests_name("without openat2(2)", tests, NULL, NULL);
 }

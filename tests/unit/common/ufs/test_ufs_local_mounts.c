@@ -327,6 +327,8 @@ int main(void)
 
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
 
-    refuse_openat2();
+    if (!refuse_openat2()) {
+        return failed;
+    }
     return failed + cmocka_run_group_tests_name("without openat2(2)", tests, NULL, NULL);
 }

@@ -50,8 +50,9 @@ static inline size_t count_listed(struct fixture *f, const char *path)
     return seen.count;
 }
 
-/* Block openat2() for the rest of this process, like container runtimes that predate Linux 5.6. */
-static inline void refuse_openat2(void)
+/* Block openat2() for the rest of this process, like container runtimes that predate Linux 5.6.
+ * Return false if there are no seccomp filters, as under qemu-user. */
+static inline bool refuse_openat2(void)
 {
     struct sock_filter filter[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
@@ -62,9 +63,14 @@ static inline void refuse_openat2(void)
     const struct sock_fprog program = {.len = sizeof(filter) / sizeof(filter[0]), .filter = filter};
 
     assert_int_equal(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), 0);
+    if (prctl(PR_GET_SECCOMP) < 0) {
+        print_message("skipped: the tests without openat2(2) need seccomp\n");
+        return false;
+    }
     assert_int_equal(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program), 0);
     assert_int_equal(syscall(SYS_openat2, AT_FDCWD, "/", NULL, 0), -1);
     assert_int_equal(errno, EPERM);
+    return true;
 }
 
 #endif
