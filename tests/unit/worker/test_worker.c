@@ -422,8 +422,10 @@ static void a_leaving_worker_rejects_writes(void **state)
                          ALX_OK);
         wait_until(fixture.master.leaving == (leaving != 0));
         stream = open_write(&fixture);
-        send_command(stream, &command);
-        send_chunk(stream, &byte, 1);
+        if (!leaving) { /* the rejection needs no message, and may arrive before the first */
+            send_command(stream, &command);
+            send_chunk(stream, &byte, 1);
+        }
         assert_int_equal(finish_stream(stream), leaving ? ALX_UNAVAILABLE : ALX_OK);
     }
     teardown(&fixture);
