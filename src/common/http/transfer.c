@@ -535,7 +535,7 @@ bool http_transfer_end(struct http_transfer *transfer, CURLcode result,
 
 bool http_transfer_is_cut_off(const struct http_transfer *transfer)
 {
-    struct tcp_info info;
+    struct tcp_info info = {0}; /* an emulated kernel may fill only a part */
     socklen_t bytes = sizeof(info);
 
     return transfer->socket != 0 &&
