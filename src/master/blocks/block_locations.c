@@ -135,21 +135,16 @@ static bool value_write(struct block_locations *locations, uint64_t *value,
 }
 
 /* The shard and the index use different bits of one hash. */
-static uint64_t hash_of(uint64_t block_id)
-{
-    return hash_u64(block_id);
-}
-
 static struct shard *shard_of(const struct block_locations *locations, uint64_t block_id)
 {
-    return (struct shard *)&locations->shards[hash_of(block_id) >> 56];
+    return (struct shard *)&locations->shards[hash_u64(block_id) >> 56];
 }
 
 /* Return a block's first probe index. Capacities are not powers of two, since doubling would leave
  * half of a large table empty. */
 static size_t home_of(const struct shard *shard, uint64_t block_id)
 {
-    return (size_t)((hash_of(block_id) & UINT32_MAX) * shard->capacity >> 32);
+    return (size_t)((hash_u64(block_id) & UINT32_MAX) * shard->capacity >> 32);
 }
 
 static size_t next_index(const struct shard *shard, size_t index)
@@ -365,13 +360,13 @@ static void add_batch(struct block_locations *locations, const uint64_t *block_i
     bool done[SHARD_COUNT] = {0};
 
     for (size_t i = 0; i < count; i++) {
-        ends[(hash_of(block_ids[i]) >> 56) + 1]++;
+        ends[(hash_u64(block_ids[i]) >> 56) + 1]++;
     }
     for (size_t i = 1; i <= SHARD_COUNT; i++) {
         ends[i] += ends[i - 1];
     }
     for (size_t i = 0; i < count; i++) {
-        sorted[ends[hash_of(block_ids[i]) >> 56]++] = block_ids[i];
+        sorted[ends[hash_u64(block_ids[i]) >> 56]++] = block_ids[i];
     }
     for (size_t at = 0; at < 2 * SHARD_COUNT; at++) {
         size_t i = at % SHARD_COUNT, begin = i == 0 ? 0 : ends[i - 1];
@@ -401,10 +396,10 @@ void block_locations_add_all(struct block_locations *locations, const uint64_t *
     }
 }
 
-/* Drop the replicas in @retired slots, or if that is NULL the one in @slot. Returns true if the
- * entry became empty and was erased. */
+/* Drop the replicas in @retired slots, or if that is NULL the one in @slot. Returns true if there
+ * were any. An entry that becomes empty is erased. */
 static bool entry_drop(struct block_locations *locations, struct shard *shard, struct entry *entry,
-                       const bool *retired, uint16_t slot, bool *out_dropped)
+                       const bool *retired, uint16_t slot)
 {
     uint16_t replicas[BLOCK_REPLICAS_MAX];
     size_t count = value_read(entry->value, replicas), kept = 0;
@@ -416,7 +411,6 @@ static bool entry_drop(struct block_locations *locations, struct shard *shard, s
             replicas[kept++] = replicas[i];
         }
     }
-    *out_dropped = kept != count;
     if (kept == count) {
         return false;
     }
@@ -426,20 +420,19 @@ static bool entry_drop(struct block_locations *locations, struct shard *shard, s
     if (kept == 0) {
         shard_erase(locations, shard, entry);
     }
-    return kept == 0;
+    return true;
 }
 
 bool block_locations_remove(struct block_locations *locations, uint64_t block_id, uint16_t slot)
 {
     struct shard *shard = shard_of(locations, block_id);
-    bool dropped = false;
 
     pthread_rwlock_wrlock(&shard->lock);
     struct entry *entry = shard_find(shard, block_id);
-    if (entry != NULL && entry->block_id != 0) {
-        if (entry_drop(locations, shard, entry, NULL, slot, &dropped)) {
-            shard_trim(locations, shard);
-        }
+    bool dropped =
+        entry != NULL && entry->block_id != 0 && entry_drop(locations, shard, entry, NULL, slot);
+    if (dropped) {
+        shard_trim(locations, shard);
     }
     pthread_rwlock_unlock(&shard->lock);
     return dropped;
@@ -470,7 +463,6 @@ void block_locations_sweep(struct block_locations *locations,
     for (size_t i = 0; i < SHARD_COUNT; i++) {
         struct shard *shard = &locations->shards[i];
         size_t at = 0;
-        bool dropped;
 
         /* Hold the lock for the whole shard: concurrent changes could move entries past the
          * cursor. */
@@ -479,8 +471,7 @@ void block_locations_sweep(struct block_locations *locations,
             struct entry *entry = &shard->entries[at];
 
             /* Erasing shifts entries into this index, so examine it again. */
-            at +=
-                entry->block_id == 0 || !entry_drop(locations, shard, entry, retired, 0, &dropped);
+            at += entry->block_id == 0 || !entry_drop(locations, shard, entry, retired, 0);
         }
         shard_trim(locations, shard);
         pthread_rwlock_unlock(&shard->lock);

@@ -51,10 +51,7 @@ enum alx_code block_master_new(const struct block_master_options *options,
     pthread_rwlockattr_t attributes;
     struct block_master *blocks = calloc(1, sizeof(*blocks));
 
-    if (blocks != NULL) {
-        blocks->locations = block_locations_new();
-    }
-    if (blocks == NULL || blocks->locations == NULL) {
+    if (blocks == NULL || (blocks->locations = block_locations_new()) == NULL) {
         free(blocks);
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory for the block table");
     }
@@ -191,16 +188,13 @@ static enum alx_code worker_add_blocks(struct block_master *blocks, int64_t work
 static void worker_drop_unknown(struct block_master *blocks, int64_t worker_id, const int64_t *ids,
                                 size_t count)
 {
-    uint64_t block_ids[BLOCK_BATCH];
+    const uint64_t *block_ids = (const uint64_t *)ids;
     bool unknown[BLOCK_BATCH];
 
     if (blocks->options.find_unknown == NULL || count == 0) {
         return;
     }
-    for (size_t i = 0; i < count; i++) { /* initialise only @count; it is usually small */
-        block_ids[i] = (uint64_t)ids[i];
-        unknown[i] = false;
-    }
+    memset(unknown, 0, count * sizeof(unknown[0])); /* only @count; it is usually small */
     blocks->options.find_unknown(blocks->options.context, block_ids, count, unknown);
     pthread_rwlock_wrlock(&blocks->lock);
     struct worker *worker = worker_find(blocks, worker_id);
@@ -225,17 +219,13 @@ enum alx_code block_kind_of(struct block_master *blocks,
     pthread_rwlock_rdlock(&blocks->lock);
     bool known = block_kind_find(blocks, tier, medium, out_kind);
     pthread_rwlock_unlock(&blocks->lock);
-    if (!known) {
-        pthread_rwlock_wrlock(&blocks->lock);
-        known = block_kind_intern(blocks, tier, medium, out_kind);
-        pthread_rwlock_unlock(&blocks->lock);
+    if (known) {
+        return ALX_OK;
     }
-    if (!known) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED,
-                        "more than %u kinds of storage (tier and medium) in the cluster",
-                        BLOCK_KIND_MAX + 1);
-    }
-    return ALX_OK;
+    pthread_rwlock_wrlock(&blocks->lock);
+    enum alx_code code = block_kind_intern(blocks, tier, medium, out_kind, err);
+    pthread_rwlock_unlock(&blocks->lock);
+    return code;
 }
 
 static enum alx_code heartbeat_add(struct block_master *blocks,
@@ -245,7 +235,7 @@ static enum alx_code heartbeat_add(struct block_master *blocks,
     for (size_t i = 0; i < request->n_addedblocks; i++) {
         const Alluxio__Grpc__Block__LocationBlockIdListEntry *entry = request->addedblocks[i];
         size_t total = entry->value == NULL ? 0 : entry->value->n_blockid;
-        struct reported batch = {.blocks = blocks};
+        struct reported batch = {0};
         enum alx_code code = block_kind_of(blocks, entry, &batch.kind, err);
 
         for (size_t at = 0; code == ALX_OK && at < total; at += batch.count) {
@@ -347,16 +337,14 @@ enum alx_code block_master_heartbeat(struct block_master *blocks,
         worker_apply_heartbeat(blocks, worker, request);
     }
     pthread_rwlock_unlock(&blocks->lock);
-    enum alx_code code = live ? heartbeat_add(blocks, request, err) : ALX_OK;
-    if (code == ALX_NOT_FOUND) { /* it was just lost, or is registering elsewhere */
-        live = false;
-    } else if (code != ALX_OK) {
-        return code;
-    }
-    if (!live) {
+    enum alx_code code = live ? heartbeat_add(blocks, request, err) : ALX_NOT_FOUND;
+    if (code == ALX_NOT_FOUND) { /* also if it was just lost, or is registering elsewhere */
         command->commandtype = ALLUXIO__GRPC__COMMAND_TYPE__Register;
         *out_command = command;
         return ALX_OK;
+    }
+    if (code != ALX_OK) {
+        return code;
     }
     pthread_rwlock_wrlock(&blocks->lock);
     worker = worker_find(blocks, request->workerid);
@@ -376,11 +364,10 @@ enum alx_code block_master_heartbeat(struct block_master *blocks,
 enum alx_code block_master_commit(struct block_master *blocks, const struct block_commit *commit,
                                   struct alx_error *err)
 {
-    struct reported report = {.blocks = blocks, .count = 1};
     int64_t block_id = (int64_t)commit->block_id;
+    struct reported report = {.ids = &block_id, .count = 1};
     enum alx_code code;
 
-    report.ids = &block_id;
     pthread_rwlock_wrlock(&blocks->lock);
     struct worker *worker = worker_find(blocks, commit->worker_id);
     if (worker == NULL || worker->state != WORKER_LIVE) {
@@ -391,10 +378,8 @@ enum alx_code block_master_commit(struct block_master *blocks, const struct bloc
                        : worker->tier_count > 0   ? worker->tiers[0].alias
                                                   : "MEM";
     const char *medium = commit->medium_type != NULL ? commit->medium_type : tier;
-    if (!block_kind_intern(blocks, tier, medium, &report.kind)) {
-        code = alx_fail(err, ALX_RESOURCE_EXHAUSTED,
-                        "more than %u kinds of storage (tier and medium) in the cluster",
-                        BLOCK_KIND_MAX + 1);
+    code = block_kind_intern(blocks, tier, medium, &report.kind, err);
+    if (code != ALX_OK) {
         goto out;
     }
     worker->contact_ms = block_now_ms(blocks);

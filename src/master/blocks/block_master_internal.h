@@ -105,10 +105,9 @@ static inline struct worker *worker_find(const struct block_master *blocks, int6
     return map_get(&blocks->by_id, (uint64_t)worker_id);
 }
 
-/* A batch of block ids of one kind, reported by the worker of @slot. */
+/* A reported batch of block ids of one kind. */
 struct reported {
-    struct block_master *blocks;
-    uint16_t slot, kind;
+    uint16_t kind;
     const int64_t *ids;
     size_t count;
 };
@@ -126,9 +125,10 @@ bool block_kind_find(const struct block_master *blocks, const char *tier_alias,
 
 /* The rest needs the write lock. */
 
-/* Look up or add a storage kind. Returns false if there are too many, or if out of memory. */
-bool block_kind_intern(struct block_master *blocks, const char *tier_alias, const char *medium_type,
-                       uint16_t *out_kind);
+/* Look up or add a storage kind. RESOURCE_EXHAUSTED: there are too many, or out of memory. */
+ALX_MUST_USE enum alx_code block_kind_intern(struct block_master *blocks, const char *tier_alias,
+                                             const char *medium_type, uint16_t *out_kind,
+                                             struct alx_error *err);
 uint16_t block_slot_take(struct block_master *blocks); /* 0: none is free */
 void worker_set_live(struct block_master *blocks, struct worker *worker, uint16_t slot);
 void worker_free(struct worker *worker);

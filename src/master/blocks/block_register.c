@@ -145,51 +145,50 @@ block_master_register_begin(struct block_master *blocks,
     return ALX_OK;
 }
 
-static bool remember_unknown(struct block_registration *registration, uint64_t block_id)
-{
-    if (!ARRAY_RESERVE(registration->unknown, registration->unknown_capacity,
-                       registration->unknown_count + 1)) {
-        return false;
-    }
-    registration->unknown[registration->unknown_count++] = block_id;
-    return true;
-}
-
 static enum alx_code fail_registers_again(struct alx_error *err, int64_t worker_id)
 {
     return alx_fail(err, ALX_FAILED_PRECONDITION,
                     "worker %" PRId64 " has begun another registration meanwhile", worker_id);
 }
 
-static enum alx_code reported_add(const struct reported *batch, int64_t worker_id,
-                                  bool unknown[BLOCK_BATCH], struct alx_error *err)
+static enum alx_code reported_add(struct block_registration *registration,
+                                  const struct reported *batch, struct alx_error *err)
 {
-    struct block_master *blocks = batch->blocks;
-    uint64_t ids[BLOCK_BATCH];
-    size_t count = 0;
+    struct block_master *blocks = registration->blocks;
+    const uint64_t *ids = (const uint64_t *)batch->ids;
+    bool unknown[BLOCK_BATCH] = {0};
 
     ALX_ASSERT(batch->count <= BLOCK_BATCH);
     for (size_t i = 0; i < batch->count; i++) {
-        if (batch->ids[i] <= 0 || id_is_file((uint64_t)batch->ids[i])) {
+        if (batch->ids[i] <= 0 || id_is_file(ids[i])) {
             return alx_fail(err, ALX_INVALID_ARGUMENT, "%" PRId64 " is not a block id",
                             batch->ids[i]);
         }
-        ids[count++] = (uint64_t)batch->ids[i];
     }
     pthread_rwlock_rdlock(&blocks->lock);
-    const struct worker *worker = worker_find(blocks, worker_id);
-    bool current = worker != NULL && worker->registering == batch->slot;
+    const struct worker *worker = worker_find(blocks, registration->worker_id);
+    bool current = worker != NULL && worker->registering == registration->slot;
     pthread_rwlock_unlock(&blocks->lock);
     if (!current) {
-        return fail_registers_again(err, worker_id);
+        return fail_registers_again(err, registration->worker_id);
     }
     /* Add without the lock: many workers register at once, and heartbeats must not wait for them.
      * Replicas beyond BLOCK_REPLICAS_MAX are dropped, which is harmless. */
-    block_locations_add_all(blocks->locations, ids, count,
-                            (struct block_replica){.slot = batch->slot, .kind = batch->kind});
-    memset(unknown, 0, BLOCK_BATCH * sizeof(unknown[0]));
-    if (batch->blocks->options.find_unknown != NULL && count > 0) {
-        batch->blocks->options.find_unknown(batch->blocks->options.context, ids, count, unknown);
+    block_locations_add_all(
+        blocks->locations, ids, batch->count,
+        (struct block_replica){.slot = registration->slot, .kind = batch->kind});
+    if (blocks->options.find_unknown != NULL) {
+        blocks->options.find_unknown(blocks->options.context, ids, batch->count, unknown);
+    }
+    for (size_t i = 0; i < batch->count; i++) {
+        if (!unknown[i]) {
+            continue;
+        }
+        if (!ARRAY_RESERVE(registration->unknown, registration->unknown_capacity,
+                           registration->unknown_count + 1)) {
+            return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory for a registration");
+        }
+        registration->unknown[registration->unknown_count++] = ids[i];
     }
     return ALX_OK;
 }
@@ -198,24 +197,16 @@ enum alx_code block_registration_add(struct block_registration *registration,
                                      const Alluxio__Grpc__Block__RegisterWorkerPRequest *request,
                                      struct alx_error *err)
 {
-    bool unknown[BLOCK_BATCH];
-
     for (size_t i = 0; i < request->n_currentblocks; i++) {
         const Alluxio__Grpc__Block__LocationBlockIdListEntry *entry = request->currentblocks[i];
-        struct reported batch = {.blocks = registration->blocks, .slot = registration->slot};
+        struct reported batch = {0};
         size_t total = entry->value == NULL ? 0 : entry->value->n_blockid;
         enum alx_code code = block_kind_of(registration->blocks, entry, &batch.kind, err);
 
         for (size_t at = 0; code == ALX_OK && at < total; at += batch.count) {
             batch.ids = entry->value->blockid + at;
             batch.count = total - at < BLOCK_BATCH ? total - at : BLOCK_BATCH;
-            code = reported_add(&batch, registration->worker_id, unknown, err);
-            for (size_t j = 0; code == ALX_OK && j < batch.count; j++) {
-                if (unknown[j] && !remember_unknown(registration, (uint64_t)batch.ids[j])) {
-                    code =
-                        alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory for a registration");
-                }
-            }
+            code = reported_add(registration, &batch, err);
         }
         if (code != ALX_OK) {
             return code;
@@ -243,16 +234,14 @@ enum alx_code block_registration_finish(struct block_registration *registration,
                                         struct alx_error *err)
 {
     struct block_master *blocks = registration->blocks;
-    enum alx_code code = ALX_OK;
+    int64_t worker_id = registration->worker_id;
 
     pthread_rwlock_wrlock(&blocks->lock);
-    struct worker *worker = worker_find(blocks, registration->worker_id);
+    struct worker *worker = worker_find(blocks, worker_id);
     if (worker == NULL || worker->registering != registration->slot) {
-        blocks->slot_state[registration->slot] = SLOT_RETIRED;
         pthread_rwlock_unlock(&blocks->lock);
-        code = fail_registers_again(err, registration->worker_id);
-        registration_free(registration);
-        return code;
+        block_registration_abort(registration);
+        return fail_registers_again(err, worker_id);
     }
     memcpy(worker->tiers, registration->tiers, sizeof(worker->tiers));
     worker->tier_count = registration->tier_count;
@@ -271,7 +260,7 @@ enum alx_code block_registration_finish(struct block_registration *registration,
         worker->id, log_text(worker->host), registration->block_count, registration->unknown_count);
     pthread_rwlock_unlock(&blocks->lock);
     registration_free(registration);
-    return code;
+    return ALX_OK;
 }
 
 void block_registration_abort(struct block_registration *registration)

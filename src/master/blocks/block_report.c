@@ -29,18 +29,13 @@ static bool wants(const struct block_worker_filter *filter,
 static bool info_add_tiers(const struct block_worker_filter *filter, const struct worker *worker,
                            struct arena *arena, Alluxio__Grpc__Block__WorkerInfo *info)
 {
-    size_t count = worker->tier_count;
-
-    info->capacitybytesontiers = arena_alloc(arena, (count + 1) * sizeof(void *));
-    info->usedbytesontiers = arena_alloc(arena, (count + 1) * sizeof(void *));
-    if (info->capacitybytesontiers == NULL || info->usedbytesontiers == NULL) {
-        return false;
-    }
-    for (size_t i = 0; i < count; i++) {
-        Alluxio__Grpc__Block__WorkerInfo__CapacityBytesOnTiersEntry *capacity = message_new(
-            arena, &alluxio__grpc__block__worker_info__capacity_bytes_on_tiers_entry__descriptor);
-        Alluxio__Grpc__Block__WorkerInfo__UsedBytesOnTiersEntry *used = message_new(
-            arena, &alluxio__grpc__block__worker_info__used_bytes_on_tiers_entry__descriptor);
+    for (size_t i = 0; i < worker->tier_count; i++) {
+        Alluxio__Grpc__Block__WorkerInfo__CapacityBytesOnTiersEntry *capacity = MESSAGE_APPEND(
+            arena, info->capacitybytesontiers, info->n_capacitybytesontiers,
+            &alluxio__grpc__block__worker_info__capacity_bytes_on_tiers_entry__descriptor);
+        Alluxio__Grpc__Block__WorkerInfo__UsedBytesOnTiersEntry *used = MESSAGE_APPEND(
+            arena, info->usedbytesontiers, info->n_usedbytesontiers,
+            &alluxio__grpc__block__worker_info__used_bytes_on_tiers_entry__descriptor);
         char *alias = arena_strdup(arena, worker->tiers[i].alias);
 
         if (capacity == NULL || used == NULL || alias == NULL) {
@@ -50,12 +45,12 @@ static bool info_add_tiers(const struct block_worker_filter *filter, const struc
         capacity->has_value = used->has_value = 1;
         capacity->value = worker->tiers[i].capacity_bytes;
         used->value = worker->tiers[i].used_bytes;
-        if (WANTS(filter, WORKER_CAPACITY_BYTES_ON_TIERS)) {
-            info->capacitybytesontiers[info->n_capacitybytesontiers++] = capacity;
-        }
-        if (WANTS(filter, WORKER_USED_BYTES_ON_TIERS)) {
-            info->usedbytesontiers[info->n_usedbytesontiers++] = used;
-        }
+    }
+    if (!WANTS(filter, WORKER_CAPACITY_BYTES_ON_TIERS)) {
+        info->n_capacitybytesontiers = 0;
+    }
+    if (!WANTS(filter, WORKER_USED_BYTES_ON_TIERS)) {
+        info->n_usedbytesontiers = 0;
     }
     return true;
 }
@@ -119,12 +114,6 @@ static Alluxio__Grpc__Block__WorkerInfo *worker_info(const struct block_master *
     return info;
 }
 
-/* Return true if the user-supplied name or numeric address refers to this worker. */
-static bool host_matches(const struct worker *worker, const char *address)
-{
-    return strcmp(worker->host, address) == 0;
-}
-
 static bool filter_matches(const struct block_worker_filter *filter, const struct worker *worker)
 {
     if (!(worker->state == WORKER_LIVE && (worker->leaving ? filter->leaving : filter->live)) &&
@@ -135,7 +124,7 @@ static bool filter_matches(const struct block_worker_filter *filter, const struc
         return true;
     }
     for (size_t i = 0; i < filter->address_count; i++) {
-        if (host_matches(worker, filter->addresses[i])) {
+        if (strcmp(worker->host, filter->addresses[i]) == 0) {
             return true;
         }
     }
@@ -153,7 +142,7 @@ static enum alx_code check_addresses(const struct block_master *blocks,
         bool found = false;
 
         while (!found && map_next(&blocks->by_id, &cursor, &slot)) {
-            found = host_matches(slot.value, filter->addresses[i]);
+            found = strcmp(((const struct worker *)slot.value)->host, filter->addresses[i]) == 0;
         }
         if (!found) {
             return alx_fail(err, ALX_INVALID_ARGUMENT,
@@ -224,8 +213,7 @@ static Alluxio__Grpc__Block__WorkerLostStorageInfo *lost_info(const struct worke
     }
     info->address = alluxio__grpc__worker_net_address__unpack(
         arena_protobuf(arena), worker->address.length_bytes, worker->address.data);
-    info->loststorage = arena_alloc(arena, worker->lost_count * sizeof(void *));
-    if (info->address == NULL || info->loststorage == NULL) {
+    if (info->address == NULL) {
         return NULL;
     }
     for (size_t i = 0; i < worker->lost_count; i++) {
@@ -237,8 +225,8 @@ static Alluxio__Grpc__Block__WorkerLostStorageInfo *lost_info(const struct worke
             }
         }
         if (entry == NULL) {
-            entry = message_new(
-                arena,
+            entry = MESSAGE_APPEND(
+                arena, info->loststorage, info->n_loststorage,
                 &alluxio__grpc__block__worker_lost_storage_info__lost_storage_entry__descriptor);
             if (entry == NULL) {
                 return NULL;
@@ -252,7 +240,6 @@ static Alluxio__Grpc__Block__WorkerLostStorageInfo *lost_info(const struct worke
             if (entry->value->storage == NULL) {
                 return NULL;
             }
-            info->loststorage[info->n_loststorage++] = entry;
         }
         char *path = arena_strdup(arena, worker->lost[i].path);
         if (path == NULL) {
@@ -270,7 +257,6 @@ enum alx_code block_master_lost_storage(struct block_master *blocks, struct aren
     Alluxio__Grpc__Block__WorkerLostStorageInfo **infos;
     struct map_slot slot;
     size_t cursor = 0, count = 0;
-    enum alx_code code = ALX_OK;
 
     pthread_rwlock_rdlock(&blocks->lock);
     infos = arena_alloc(arena, (blocks->by_id.count + 1) * sizeof(void *));
@@ -287,12 +273,11 @@ enum alx_code block_master_lost_storage(struct block_master *blocks, struct aren
     }
     pthread_rwlock_unlock(&blocks->lock);
     if (infos == NULL) {
-        code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory for the lost storage");
-    } else {
-        *out = infos;
-        *out_count = count;
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory for the lost storage");
     }
-    return code;
+    *out = infos;
+    *out_count = count;
+    return ALX_OK;
 }
 
 static void totals_add_tier(struct block_totals *totals, const struct block_tier *tier)

@@ -6,6 +6,7 @@
 #include "master/blocks/block_master_internal.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -26,14 +27,6 @@ static bool packed_set(struct packed *packed, const ProtobufCMessage *message)
     free(packed->data);
     *packed = (struct packed){.data = data, .length_bytes = length};
     return true;
-}
-
-static void copy_name(char *out, size_t out_bytes, const char *text)
-{
-    size_t length = strnlen(text, out_bytes - 1);
-
-    memcpy(out, text, length);
-    out[length] = '\0';
 }
 
 void worker_clear_lost(struct worker *worker)
@@ -98,7 +91,7 @@ static struct block_tier *worker_tier(struct worker *worker, const char *alias)
     }
     struct block_tier *tier = &worker->tiers[worker->tier_count++];
     *tier = (struct block_tier){0};
-    copy_name(tier->alias, sizeof(tier->alias), alias);
+    (void)snprintf(tier->alias, sizeof(tier->alias), "%s", alias);
     return tier;
 }
 
@@ -156,29 +149,32 @@ bool block_kind_find(const struct block_master *blocks, const char *tier_alias,
     return false;
 }
 
-bool block_kind_intern(struct block_master *blocks, const char *tier_alias, const char *medium_type,
-                       uint16_t *out_kind)
+enum alx_code block_kind_intern(struct block_master *blocks, const char *tier_alias,
+                                const char *medium_type, uint16_t *out_kind, struct alx_error *err)
 {
+    uint16_t kind = (uint16_t)blocks->kind_count;
+    bool added = kind <= BLOCK_KIND_MAX;
     struct map_slot slot;
     size_t cursor = 0;
 
     if (block_kind_find(blocks, tier_alias, medium_type, out_kind)) {
-        return true;
+        return ALX_OK;
     }
-    if (blocks->kind_count > BLOCK_KIND_MAX) {
-        return false;
+    if (added) {
+        (void)snprintf(blocks->kinds[kind].tier_alias, NAME_BYTES, "%s", tier_alias);
+        (void)snprintf(blocks->kinds[kind].medium_type, NAME_BYTES, "%s", medium_type);
     }
-    uint16_t kind = (uint16_t)blocks->kind_count;
-    copy_name(blocks->kinds[kind].tier_alias, NAME_BYTES, tier_alias);
-    copy_name(blocks->kinds[kind].medium_type, NAME_BYTES, medium_type);
-    while (map_next(&blocks->by_id, &cursor, &slot)) {
-        if (!pack_location(blocks, slot.value, kind)) {
-            return false;
-        }
+    while (added && map_next(&blocks->by_id, &cursor, &slot)) {
+        added = pack_location(blocks, slot.value, kind);
+    }
+    if (!added) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED,
+                        "more than %u kinds of storage (tier and medium) in the cluster",
+                        BLOCK_KIND_MAX + 1);
     }
     blocks->kind_count++;
     *out_kind = kind;
-    return true;
+    return ALX_OK;
 }
 
 uint16_t block_slot_take(struct block_master *blocks)
@@ -247,7 +243,7 @@ static struct worker *worker_new(struct block_master *blocks, int64_t id, struct
     *packed = (struct packed){0};
     worker->contact_ms = block_now_ms(blocks);
     worker->start_wall_ms = clock_wall_ms(blocks->options.clock);
-    copy_name(worker->host, sizeof(worker->host), address->host);
+    (void)snprintf(worker->host, sizeof(worker->host), "%s", address->host);
     worker->rpc_port = address->rpcport;
     for (uint16_t kind = 0; kind < blocks->kind_count; kind++) {
         if (!pack_location(blocks, worker, kind)) {
@@ -255,11 +251,8 @@ static struct worker *worker_new(struct block_master *blocks, int64_t id, struct
             return NULL;
         }
     }
-    if (!map_put(&blocks->by_id, (uint64_t)id, worker)) {
-        worker_free(worker);
-        return NULL;
-    }
-    if (!map_put_text(&blocks->by_address, (const char *)worker->address.data,
+    if (!map_put(&blocks->by_id, (uint64_t)id, worker) ||
+        !map_put_text(&blocks->by_address, (const char *)worker->address.data,
                       worker->address.length_bytes, worker)) {
         (void)map_remove(&blocks->by_id, (uint64_t)id);
         worker_free(worker);
@@ -306,12 +299,11 @@ static enum alx_code find_or_add(struct block_master *blocks, struct packed *pac
     return ALX_OK;
 }
 
-enum alx_code block_master_notify_worker_id(struct block_master *blocks, int64_t worker_id,
-                                            const Alluxio__Grpc__WorkerNetAddress *address,
-                                            struct alx_error *err)
+static enum alx_code announce(struct block_master *blocks,
+                              const Alluxio__Grpc__WorkerNetAddress *address, int64_t id,
+                              int64_t *out_id, struct alx_error *err)
 {
     struct packed packed = {0};
-    int64_t id;
 
     if (address == NULL || address->host == NULL || address->host[0] == '\0') {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "the worker's address has no host");
@@ -320,7 +312,7 @@ enum alx_code block_master_notify_worker_id(struct block_master *blocks, int64_t
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory for a worker");
     }
     pthread_rwlock_wrlock(&blocks->lock);
-    enum alx_code code = find_or_add(blocks, &packed, address, worker_id, &id, err);
+    enum alx_code code = find_or_add(blocks, &packed, address, id, out_id, err);
     pthread_rwlock_unlock(&blocks->lock);
     free(packed.data);
     return code;
@@ -330,19 +322,14 @@ enum alx_code block_master_worker_id(struct block_master *blocks,
                                      const Alluxio__Grpc__WorkerNetAddress *address,
                                      int64_t *out_id, struct alx_error *err)
 {
-    struct packed packed = {0};
+    return announce(blocks, address, 0, out_id, err);
+}
 
-    if (address == NULL || address->host == NULL || address->host[0] == '\0') {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "the worker's address has no host");
-    }
-    if (!packed_set(&packed, &address->base)) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory for a worker");
-    }
-    pthread_rwlock_wrlock(&blocks->lock);
-    enum alx_code code = find_or_add(blocks, &packed, address, 0, out_id, err);
-    pthread_rwlock_unlock(&blocks->lock);
-    free(packed.data);
-    return code;
+enum alx_code block_master_notify_worker_id(struct block_master *blocks, int64_t worker_id,
+                                            const Alluxio__Grpc__WorkerNetAddress *address,
+                                            struct alx_error *err)
+{
+    return announce(blocks, address, worker_id, &worker_id, err);
 }
 
 enum alx_code block_master_request_lease(struct block_master *blocks, int64_t worker_id,
@@ -358,8 +345,7 @@ enum alx_code block_master_request_lease(struct block_master *blocks, int64_t wo
     struct worker *worker = worker_find(blocks, worker_id);
     if (worker == NULL) {
         pthread_rwlock_unlock(&blocks->lock);
-        return alx_fail(err, ALX_NOT_FOUND, "No worker with workerId %" PRId64 " is found",
-                        worker_id);
+        return block_fail_no_worker(err, worker_id);
     }
     while (map_next(&blocks->by_id, &cursor, &slot)) {
         const struct worker *other = slot.value;
@@ -458,17 +444,12 @@ static bool has_served(const struct block_master *blocks, uint64_t ms)
 void block_master_check_workers(struct block_master *blocks)
 {
     bool retired[BLOCK_SLOT_MAX + 1] = {0};
-    struct worker **all;
+    struct worker *all[BLOCK_SLOT_MAX]; /* find_or_add() admits no more */
     size_t count = 0, cursor = 0, retired_count = 0;
     struct map_slot slot;
 
     pthread_rwlock_wrlock(&blocks->lock);
     uint64_t now = block_now_ms(blocks);
-    all = malloc((blocks->by_id.count + 1) * sizeof(struct worker *));
-    if (all == NULL) {
-        pthread_rwlock_unlock(&blocks->lock);
-        return; /* the next check retries */
-    }
     while (map_next(&blocks->by_id, &cursor, &slot)) {
         all[count++] = slot.value;
     }
@@ -483,7 +464,6 @@ void block_master_check_workers(struct block_master *blocks)
         retired_count += retired[i];
     }
     pthread_rwlock_unlock(&blocks->lock);
-    free(all);
     if (retired_count == 0) {
         return;
     }
