@@ -198,11 +198,6 @@ void inode_set_remove(struct inode_set *set, uint64_t container)
     }
 }
 
-const void *inode_set_leaf(const struct inode_set *set, uint64_t container)
-{
-    return radix_leaf(&set->radix, container);
-}
-
 void inode_set_load_leaf(struct inode_set *set, uint64_t container, const void *leaf)
 {
     uint64_t words[INODE_SET_LEAF_BYTES / sizeof(uint64_t)];

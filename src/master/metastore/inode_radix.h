@@ -47,9 +47,8 @@ bool inode_set_has(const struct inode_set *set, uint64_t container);
 /* Both are idempotent. */
 void inode_set_add(struct inode_set *set, uint64_t container);
 void inode_set_remove(struct inode_set *set, uint64_t container);
-/* Return the bitmap of the RADIX_LEAF_SLOTS containers around @container, or NULL if empty. */
+/* A leaf (radix_leaf()) is the bitmap of RADIX_LEAF_SLOTS containers. */
 #define INODE_SET_LEAF_BYTES (RADIX_LEAF_SLOTS / 8)
-const void *inode_set_leaf(const struct inode_set *set, uint64_t container);
 /* Load such a bitmap into an empty leaf. */
 void inode_set_load_leaf(struct inode_set *set, uint64_t container, const void *leaf);
 /* Find the smallest member >= @container. Returns false if there is none. */

@@ -419,15 +419,6 @@ static uint32_t add_record(struct heap *heap, const struct inode_view *inode, ui
     return ref;
 }
 
-static void insert_inode(struct heap *heap, const struct inode_view *inode)
-{
-    struct tree_key key = {.parent = id_container(inode->parent_id),
-                           .name = inode->name,
-                           .name_bytes = inode->name_bytes};
-
-    tree_insert(&heap->by_name, &key, add_record(heap, inode, 0));
-}
-
 static void heap_load(struct metastore *store, const struct inode_view *inode)
 {
     struct heap *heap = heap_of(store);
@@ -461,7 +452,7 @@ static void heap_put(struct metastore *store, const struct inode_view *before,
     ALX_ASSERT((before != NULL) == (slot != NULL && *slot != 0));
     ALX_ASSERT(new_bytes <= sizeof(scratch));
     if (before == NULL) {
-        insert_inode(heap, inode);
+        tree_insert(&heap->by_name, &new_key, add_record(heap, inode, 0));
         count_child(heap, inode->parent_id, 1);
         return;
     }

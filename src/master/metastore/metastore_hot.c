@@ -103,11 +103,6 @@ static struct shard *shard_lock(struct hot *hot, uint64_t hash)
     return shard;
 }
 
-static void shard_unlock(struct shard *shard)
-{
-    (void)pthread_mutex_unlock(&shard->lock);
-}
-
 /* Return the link that points to the record, or NULL. */
 static struct record **find_record(struct shard *shard, uint64_t hash, const void *key,
                                    size_t key_bytes)
@@ -146,7 +141,7 @@ const char *hot_get(struct hot *hot, const void *key, size_t key_bytes, size_t *
         }
         (*at)->used = true;
     }
-    shard_unlock(shard);
+    (void)pthread_mutex_unlock(&shard->lock);
     return copy;
 }
 
@@ -237,7 +232,7 @@ void hot_put(struct hot *hot, const void *key, size_t key_bytes, const void *val
             evict_records(hot, shard);
         }
     }
-    shard_unlock(shard);
+    (void)pthread_mutex_unlock(&shard->lock);
     free(record);
 }
 
@@ -250,7 +245,7 @@ void hot_remove(struct hot *hot, const void *key, size_t key_bytes)
     if (at != NULL) {
         unlink_record(shard, at);
     }
-    shard_unlock(shard);
+    (void)pthread_mutex_unlock(&shard->lock);
 }
 
 void hot_clear(struct hot *hot)
@@ -259,7 +254,7 @@ void hot_clear(struct hot *hot)
         struct shard *shard = shard_lock(hot, (uint64_t)i << 58);
 
         clear_shard(shard);
-        shard_unlock(shard);
+        (void)pthread_mutex_unlock(&shard->lock);
     }
 }
 
@@ -271,7 +266,7 @@ uint64_t hot_bytes(struct hot *hot)
         struct shard *shard = shard_lock(hot, (uint64_t)i << 58);
 
         bytes += shard->bytes;
-        shard_unlock(shard);
+        (void)pthread_mutex_unlock(&shard->lock);
     }
     return bytes;
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/assert.h"
 
 struct intern_entry {
@@ -28,14 +29,8 @@ uint32_t intern_put(struct intern *intern, const char *text, size_t bytes)
     if (entry != NULL) {
         return entry->number;
     }
-    if (intern->count == intern->capacity) {
-        uint32_t capacity = intern->capacity == 0 ? 64 : intern->capacity * 2;
-
-        ALX_ASSERT(intern->count < INTERN_MAX);
-        intern->entries = realloc(intern->entries, capacity * sizeof(*intern->entries));
-        ALX_ASSERT(intern->entries != NULL);
-        intern->capacity = capacity;
-    }
+    kept = ARRAY_RESERVE(intern->entries, intern->capacity, intern->count + 1);
+    ALX_ASSERT(kept && intern->count < INTERN_MAX);
     entry = malloc(sizeof(*entry) + bytes + 1);
     ALX_ASSERT(entry != NULL);
     entry->number = intern->count;

@@ -17,7 +17,7 @@ struct intern {
     struct map map; /* text -> the entry's memory */
     char **entries; /* number -> text, NUL-terminated */
     uint32_t count;
-    uint32_t capacity;
+    size_t capacity;
     uint64_t bytes; /* memory held */
 };
 

@@ -48,12 +48,6 @@ void record_key_make(uint64_t parent_id, const char *name, size_t name_bytes,
 
 /* ---------------------------------------------------------------- writing */
 
-static char *put_bytes(char *at, const void *data, size_t bytes)
-{
-    memcpy(at, data, bytes);
-    return at + bytes;
-}
-
 bool record_pack(const struct inode_view *inode, uint64_t children, struct buf *out)
 {
     size_t owner_bytes = strlen(inode->owner);
@@ -75,25 +69,25 @@ bool record_pack(const struct inode_view *inode, uint64_t children, struct buf *
     }
     container_write(id_container(inode->id), head.container);
     inode_core_write(&head.core, times, inode, children);
-    at = put_bytes((char *)out->data, &head, sizeof(head));
-    at = put_bytes(at, inode->owner, owner_bytes + 1);
-    at = put_bytes(at, inode->group, group_bytes + 1);
-    at = put_bytes(at, times, inode_core_times_bytes(head.core.flags));
+    at = mempcpy((char *)out->data, &head, sizeof(head));
+    at = mempcpy(at, inode->owner, owner_bytes + 1);
+    at = mempcpy(at, inode->group, group_bytes + 1);
+    at = mempcpy(at, times, inode_core_times_bytes(head.core.flags));
     if ((head.core.flags & CORE_BLOCK_ODD) != 0) {
-        at = put_bytes(at, &inode->block_bytes, sizeof(inode->block_bytes));
+        at = mempcpy(at, &inode->block_bytes, sizeof(inode->block_bytes));
     }
     if (inode->has_fingerprint) {
         uint16_t head_bytes = (uint16_t)fingerprint_head_bytes;
         uint8_t bytes = (uint8_t)inode->fingerprint_bytes;
 
         ALX_ASSERT(inode->fingerprint_bytes <= METASTORE_FINGERPRINT_MAX);
-        at = put_bytes(at, &head_bytes, sizeof(head_bytes));
-        at = put_bytes(at, inode->fingerprint_head, fingerprint_head_bytes + 1);
-        at = put_bytes(at, &bytes, 1);
-        at = put_bytes(at, inode->fingerprint, bytes);
+        at = mempcpy(at, &head_bytes, sizeof(head_bytes));
+        at = mempcpy(at, inode->fingerprint_head, fingerprint_head_bytes + 1);
+        at = mempcpy(at, &bytes, 1);
+        at = mempcpy(at, inode->fingerprint, bytes);
     }
     if (inode->has_opt_attrs) {
-        at = put_bytes(at, inode->opt_attrs, inode->opt_attrs_bytes);
+        at = mempcpy(at, inode->opt_attrs, inode->opt_attrs_bytes);
     }
     out->length_bytes = (size_t)(at - (char *)out->data);
     ALX_ASSERT(out->length_bytes <= out->capacity_bytes);

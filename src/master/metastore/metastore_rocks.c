@@ -23,6 +23,7 @@
 
 #define LOAD_INODES 5000u /* per write batch */
 #define UNREAD_LOG_MS 10000
+#define NO_MEMORY "no memory for a change of the metastore"
 #define INCOMPLETE "Result incomplete" /* prefix of RocksDB's Status::ToString() */
 #define FETCH_RECORDS 1024u            /* covers the longest page of a listing */
 
@@ -41,19 +42,11 @@ static void report_read_error(const struct rocks *rocks, const struct alx_error 
     }
 }
 
-static void report_no_memory(const struct rocks *rocks)
+static void report_failure(const struct rocks *rocks, enum alx_code code, const char *message)
 {
     struct alx_error error;
 
-    (void)alx_fail(&error, ALX_RESOURCE_EXHAUSTED, "no memory to read an inode");
-    report_read_error(rocks, &error);
-}
-
-static void report_damaged(const struct rocks *rocks)
-{
-    struct alx_error error;
-
-    (void)alx_fail(&error, ALX_DATA_LOSS, "a record is damaged");
+    (void)alx_fail(&error, code, "%s", message);
     report_read_error(rocks, &error);
 }
 
@@ -108,8 +101,7 @@ static bool value_get(const struct rocks *rocks, unsigned table, const char *key
 
     *out = (struct value){0};
     if (rocks->db.db == NULL) {
-        (void)alx_fail(&error, ALX_UNAVAILABLE, "the metastore is not open");
-        report_read_error(rocks, &error);
+        report_failure(rocks, ALX_UNAVAILABLE, "the metastore is not open");
         return false;
     }
     if (rocks->changed) {
@@ -161,7 +153,7 @@ static bool unpack_copy(const struct rocks *rocks, const char *copied, size_t va
                         size_t key_bytes, struct inode_view *out)
 {
     if (!record_unpack(copied, value_bytes, copied + value_bytes, key_bytes, out)) {
-        report_damaged(rocks);
+        report_failure(rocks, ALX_DATA_LOSS, "a record is damaged");
         return false;
     }
     apply_pending(rocks, out);
@@ -174,7 +166,7 @@ static bool view_copy(const struct rocks *rocks, const char *value, size_t value
     char *copied = metastore_arena_alloc(value_bytes + key_bytes + 1);
 
     if (copied == NULL) {
-        report_no_memory(rocks);
+        report_failure(rocks, ALX_RESOURCE_EXHAUSTED, "no memory to read an inode");
         return false;
     }
     memcpy(copied, value, value_bytes);
@@ -233,7 +225,7 @@ static bool find_edge(const struct rocks *rocks, uint64_t container, struct reco
     }
     found = value_get(rocks, TABLE_EDGES, key, sizeof(key), &value);
     if (found && (value.bytes < CONTAINER_BYTES || value.bytes > RECORD_KEY_MAX)) {
-        report_damaged(rocks);
+        report_failure(rocks, ALX_DATA_LOSS, "a record is damaged");
         found = false;
     }
     if (found) {
@@ -344,9 +336,8 @@ static bool rocks_scan(const struct metastore *store,
     bool ok = true;
 
     if (rocks->db.db == NULL) {
-        struct value none;
-
-        return value_get(rocks, TABLE_INODES, "", 0, &none);
+        report_failure(rocks, ALX_UNAVAILABLE, "the metastore is not open");
+        return false;
     }
     at = iterate(rocks, TABLE_INODES, rocks->db.scan);
     for (rocksdb_iter_seek_to_first(at); ok && rocksdb_iter_valid(at); rocksdb_iter_next(at)) {
@@ -360,7 +351,7 @@ static bool rocks_scan(const struct metastore *store,
         named[key_bytes <= RECORD_KEY_MAX ? key_bytes : 0] = '\0';
         ok = record_unpack(value, value_bytes, named, key_bytes, &view);
         if (!ok) {
-            report_damaged(rocks);
+            report_failure(rocks, ALX_DATA_LOSS, "a record is damaged");
         } else {
             apply_pending(rocks, &view);
             ok = visit(context, &view) && !rocks_is_thawing(rocks);
@@ -414,19 +405,11 @@ static void batch_delete(struct rocks *rocks, unsigned table, const void *key, s
 }
 
 /* Make the next commit fail. The first error is kept. */
-static void fail_commit(struct rocks *rocks, const struct alx_error *error)
+static void fail_commit(struct rocks *rocks, enum alx_code code, const char *message)
 {
     if (rocks->error.code == ALX_OK) {
-        rocks->error = *error;
+        (void)alx_fail(&rocks->error, code, "%s", message);
     }
-}
-
-static void fail_commit_no_memory(struct rocks *rocks)
-{
-    struct alx_error error;
-
-    (void)alx_fail(&error, ALX_RESOURCE_EXHAUSTED, "no memory for a change of the metastore");
-    fail_commit(rocks, &error);
 }
 
 static void put_record(struct rocks *rocks, const struct record_key *key, const char *value,
@@ -447,10 +430,7 @@ static struct pending *pending_of(struct rocks *rocks, uint64_t container)
         return pending;
     }
     if (!rocks_find(&rocks->base, container, &inode)) {
-        struct alx_error error;
-
-        (void)alx_fail(&error, ALX_UNAVAILABLE, "a directory cannot be read");
-        fail_commit(rocks, &error);
+        fail_commit(rocks, ALX_UNAVAILABLE, "a directory cannot be read");
         return NULL;
     }
     ALX_ASSERT(inode.directory);
@@ -458,7 +438,7 @@ static struct pending *pending_of(struct rocks *rocks, uint64_t container)
         pending = arena_alloc(rocks->section, sizeof(*pending) + rocks->packed.length_bytes);
     }
     if (pending == NULL || !map_put(&rocks->pending, container, pending)) {
-        fail_commit_no_memory(rocks);
+        fail_commit(rocks, ALX_RESOURCE_EXHAUSTED, NO_MEMORY);
         return NULL;
     }
     record_key_make(inode.parent_id, inode.name, inode.name_bytes, &pending->key);
@@ -510,7 +490,7 @@ static void rocks_put(struct metastore *store, const struct inode_view *before,
     struct record_key key;
 
     if (!record_pack(inode, children, &rocks->packed)) {
-        fail_commit_no_memory(rocks);
+        fail_commit(rocks, ALX_RESOURCE_EXHAUSTED, NO_MEMORY);
         return;
     }
     record_key_make(inode->parent_id, inode->name, inode->name_bytes, &key);
@@ -607,11 +587,11 @@ static void load_write(struct rocks *rocks)
 
     rocksdb_write(rocks->db.db, rocks->db.write, rocks->load, &text);
     rocksdb_writebatch_clear(rocks->load);
-    if (text != NULL) {
-        (void)alx_from_rocksdb(&error, text, "writing the metastore in %s", rocks->folder);
-        fail_commit(rocks, &error);
-    } else if (metastore_rocks_settle(&rocks->base, &error) != ALX_OK) {
-        fail_commit(rocks, &error);
+    enum alx_code code =
+        text != NULL ? alx_from_rocksdb(&error, text, "writing the metastore in %s", rocks->folder)
+                     : metastore_rocks_settle(&rocks->base, &error);
+    if (code != ALX_OK && rocks->error.code == ALX_OK) {
+        rocks->error = error; /* makes the next commit fail */
     }
 }
 
@@ -628,7 +608,7 @@ static void rocks_load(struct metastore *store, const struct inode_view *inode)
         return;
     }
     if (!record_pack(inode, inode->length_bytes, &rocks->packed)) {
-        fail_commit_no_memory(rocks);
+        fail_commit(rocks, ALX_RESOURCE_EXHAUSTED, NO_MEMORY);
         return;
     }
     record_key_make(inode->parent_id, inode->name, inode->name_bytes, &key);

@@ -184,7 +184,7 @@ void rocks_db_close(struct rocks_db *db)
     db->db = NULL;
 }
 
-enum alx_code rocks_db_destroy(const char *folder, struct alx_error *err)
+enum alx_code metastore_rocks_remove(const char *folder, struct alx_error *err)
 {
     rocksdb_options_t *options;
     char *text = NULL;

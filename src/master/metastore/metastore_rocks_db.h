@@ -34,8 +34,6 @@ void rocks_db_deinit(struct rocks_db *db); /* closes it first */
 ALX_MUST_USE enum alx_code rocks_db_open(struct rocks_db *db, const char *folder, bool read_only,
                                          struct alx_error *err);
 void rocks_db_close(struct rocks_db *db); /* no-op if not open */
-/* Remove RocksDB's files from @folder, and then the folder if empty. It need not exist. */
-enum alx_code rocks_db_destroy(const char *folder, struct alx_error *err);
 
 /* Return an integer property of RocksDB, or 0 if unavailable. */
 uint64_t rocks_db_number(const struct rocks_db *db, unsigned table, const char *property);

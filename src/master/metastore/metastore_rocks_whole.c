@@ -161,7 +161,7 @@ void rocks_free(struct metastore *store)
     pthread_mutex_lock(&rocks->whole); /* a checkpoint may be under way */
     close_store(rocks);
     if (rocks->options.temporary) {
-        (void)rocks_db_destroy(rocks->folder, NULL); /* the next open retries this */
+        (void)metastore_rocks_remove(rocks->folder, NULL); /* the next open retries this */
     }
     pthread_mutex_unlock(&rocks->whole);
     rocks_db_deinit(&rocks->db);
@@ -215,7 +215,7 @@ enum alx_code metastore_rocks_new(const struct metastore_rocks_options *options,
     rocks->batch = rocksdb_writebatch_wi_create(BATCH_BYTES, 1);
     rocks->load = rocksdb_writebatch_create();
     rocks_db_init(&rocks->db, options);
-    code = options->temporary ? rocks_db_destroy(rocks->folder, err) : ALX_OK;
+    code = options->temporary ? metastore_rocks_remove(rocks->folder, err) : ALX_OK;
     if (code == ALX_OK) {
         code = open_store(rocks, err);
     }
@@ -242,25 +242,6 @@ enum alx_code metastore_rocks_reopen(struct metastore *store, struct alx_error *
 bool metastore_rocks_is_damaged(const struct metastore *store)
 {
     return atomic_load_explicit(&rocks_of_const(store)->damaged, memory_order_relaxed);
-}
-
-enum alx_code metastore_rocks_clear(struct metastore *store, struct alx_error *err)
-{
-    struct rocks *rocks = rocks_of(store);
-    enum alx_code code;
-
-    if (rocks->options.read_only || rocks->live != NULL) {
-        return alx_fail(err, ALX_DATA_LOSS, "%s is not a whole metastore", rocks->folder);
-    }
-    pthread_mutex_lock(&rocks->whole);
-    close_store(rocks);
-    code = rocks_db_destroy(rocks->folder, err);
-    atomic_store(&rocks->damaged, false);
-    if (code == ALX_OK) {
-        code = open_store(rocks, err);
-    }
-    pthread_mutex_unlock(&rocks->whole);
-    return code;
 }
 
 static rocksdb_readoptions_t *frozen_reads(const struct rocks *rocks)
@@ -399,12 +380,8 @@ static enum alx_code import_folder(const char *from_path, const char *to_path,
         return alx_from_errno(err, errno, "opening %s", from_path);
     }
     if (mkdir(to_path, 0700) != 0 && errno != EEXIST) {
-        (void)alx_from_errno(err, errno, "creating %s", to_path);
-        (void)closedir(from);
-        return err->code;
-    }
-    to = open(to_path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (to < 0) {
+        code = alx_from_errno(err, errno, "creating %s", to_path);
+    } else if ((to = open(to_path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0) {
         code = alx_from_errno(err, errno, "opening %s", to_path);
     } else {
         code = import_files(from, to, err);
@@ -414,23 +391,40 @@ static enum alx_code import_folder(const char *from_path, const char *to_path,
     return code;
 }
 
-enum alx_code metastore_rocks_adopt(struct metastore *store, const char *path,
-                                    struct alx_error *err)
+/* Replace the content with the checkpoint at @path, or with nothing if that is NULL. */
+static enum alx_code replace_store(struct rocks *rocks, const char *path, struct alx_error *err)
 {
-    struct rocks *rocks = rocks_of(store);
     enum alx_code code;
 
     pthread_mutex_lock(&rocks->whole);
     close_store(rocks);
-    code = rocks_db_destroy(rocks->folder, err);
+    code = metastore_rocks_remove(rocks->folder, err);
     atomic_store(&rocks->damaged, false);
-    if (code == ALX_OK) {
+    if (code == ALX_OK && path != NULL) {
         code = import_folder(path, rocks->folder, err);
     }
     if (code == ALX_OK) {
         code = open_store(rocks, err);
     }
     pthread_mutex_unlock(&rocks->whole);
+    return code;
+}
+
+enum alx_code metastore_rocks_clear(struct metastore *store, struct alx_error *err)
+{
+    struct rocks *rocks = rocks_of(store);
+
+    if (rocks->options.read_only || rocks->live != NULL) {
+        return alx_fail(err, ALX_DATA_LOSS, "%s is not a whole metastore", rocks->folder);
+    }
+    return replace_store(rocks, NULL, err);
+}
+
+enum alx_code metastore_rocks_adopt(struct metastore *store, const char *path,
+                                    struct alx_error *err)
+{
+    enum alx_code code = replace_store(rocks_of(store), path, err);
+
     return code == ALX_OK ? ALX_OK : alx_wrap(err, "restoring the metastore from %s", path);
 }
 
@@ -508,22 +502,12 @@ enum alx_code metastore_rocks_verify(const char *path, const _Atomic bool *give_
     return code;
 }
 
-enum alx_code metastore_rocks_remove(const char *path, struct alx_error *err)
-{
-    return rocks_db_destroy(path, err);
-}
-
 const struct metastore_rocks_options *metastore_rocks_options(const struct metastore *store)
 {
     return &rocks_of_const(store)->options;
 }
 
 /* ---------------------------------------------------------------- disk space */
-
-static bool disk_has_space(const struct rocks *rocks)
-{
-    return has_free_bytes(rocks->folder, rocks->options.free_bytes_min);
-}
 
 bool rocks_has_space(const struct metastore *store)
 {
@@ -533,7 +517,9 @@ bool rocks_has_space(const struct metastore *store)
 
     if (checked == 0 || clock_elapsed(now, checked) >= SPACE_CHECK_MS) {
         atomic_store_explicit(&rocks->space_checked_ms, now, memory_order_relaxed);
-        atomic_store_explicit(&rocks->full, !disk_has_space(rocks), memory_order_relaxed);
+        atomic_store_explicit(&rocks->full,
+                              !has_free_bytes(rocks->folder, rocks->options.free_bytes_min),
+                              memory_order_relaxed);
     }
     return !atomic_load_explicit(&rocks->full, memory_order_relaxed);
 }
@@ -573,7 +559,7 @@ enum alx_code metastore_rocks_settle(struct metastore *store, struct alx_error *
     }
     while (buffers_waiting(rocks) >= BUFFERS_WAITING_MAX) {
         if (waited_ms++ >= BUFFERS_WAIT_MS) {
-            return disk_has_space(rocks)
+            return has_free_bytes(rocks->folder, rocks->options.free_bytes_min)
                        ? alx_fail(err, ALX_UNAVAILABLE,
                                   "the disk of the metastore (%s) no longer accepts writes",
                                   rocks->folder)

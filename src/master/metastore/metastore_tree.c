@@ -121,14 +121,17 @@ static unsigned inner_position(const struct tree *tree, const struct tree_node *
 /* The path to the leaf where @key is or would be; path[0] is the leaf. */
 struct path {
     uint32_t ref[TREE_LEVELS_MAX];
-    unsigned index[TREE_LEVELS_MAX]; /* entry taken in each inner node; unset for the leaf */
+    unsigned index[TREE_LEVELS_MAX]; /* entry taken in each inner node; position in the leaf */
     unsigned levels;
 };
 
-static void descend(const struct tree *tree, const struct tree_key *key, struct path *out)
+/* Returns true if @key exists. With @after, the path then ends behind its record. */
+static bool descend(const struct tree *tree, const struct tree_key *key, bool after,
+                    struct path *out)
 {
     uint32_t ref = tree->root;
     const struct tree_node *node = node_at(tree, ref);
+    bool equal;
 
     out->levels = node->level + 1u;
     ALX_ASSERT(out->levels <= TREE_LEVELS_MAX);
@@ -141,7 +144,8 @@ static void descend(const struct tree *tree, const struct tree_key *key, struct 
         node = node_at(tree, ref);
     }
     out->ref[0] = ref;
-    out->index[0] = 0;
+    out->index[0] = leaf_position(tree, node, key, after, &equal);
+    return equal;
 }
 
 uint32_t tree_find(const struct tree *tree, const struct tree_key *key)
@@ -217,17 +221,14 @@ static void inner_insert(struct tree *tree, struct path *path, unsigned level, u
         uint32_t other_ref = node_new(tree, (uint16_t)level);
         struct tree_node *other = node_at(tree, other_ref);
 
-        node = node_at(tree, path->ref[level]);
         other->count = (uint16_t)(INNER_MAX - keep);
         memcpy(other->entries, node->entries + keep, other->count * sizeof(entry));
         node->count = (uint16_t)keep;
         if (position >= keep) {
-            position -= keep;
-            entry_insert(other, position, entry);
-            inner_insert(tree, path, level + 1, other_ref);
-            return;
+            entry_insert(other, position - keep, entry);
+        } else {
+            entry_insert(node, position, entry);
         }
-        entry_insert(node, position, entry);
         inner_insert(tree, path, level + 1, other_ref);
         return;
     }
@@ -274,17 +275,14 @@ static void leaf_insert(struct tree *tree, struct path *path, unsigned position,
 void tree_insert(struct tree *tree, const struct tree_key *key, uint32_t ref)
 {
     struct path path;
-    unsigned position;
-    bool equal;
 
     if (tree->root == 0) {
         tree_append(tree, ref);
         return;
     }
-    descend(tree, key, &path);
-    position = leaf_position(tree, node_at(tree, path.ref[0]), key, false, &equal);
+    bool equal = descend(tree, key, false, &path);
     ALX_ASSERT(!equal);
-    leaf_insert(tree, &path, position, ref);
+    leaf_insert(tree, &path, path.index[0], ref);
 }
 
 void tree_append(struct tree *tree, uint32_t ref)
@@ -382,14 +380,11 @@ static void inner_erase(struct tree *tree, struct path *path, unsigned level, un
 void tree_remove(struct tree *tree, const struct tree_key *key)
 {
     struct path path;
-    struct tree_node *leaf;
-    unsigned position;
-    bool equal;
 
     ALX_ASSERT(tree->root != 0);
-    descend(tree, key, &path);
-    leaf = node_at(tree, path.ref[0]);
-    position = leaf_position(tree, leaf, key, false, &equal);
+    bool equal = descend(tree, key, false, &path);
+    struct tree_node *leaf = node_at(tree, path.ref[0]);
+    unsigned position = path.index[0];
     ALX_ASSERT(equal);
     memmove(leaf->refs + position, leaf->refs + position + 1,
             (leaf->count - position - 1) * sizeof(leaf->refs[0]));
@@ -414,13 +409,10 @@ void tree_remove(struct tree *tree, const struct tree_key *key)
 void tree_replace(struct tree *tree, const struct tree_key *key, uint32_t old_ref, uint32_t new_ref)
 {
     struct path path;
-    struct tree_node *leaf;
-    unsigned position;
-    bool equal;
+    bool equal = descend(tree, key, false, &path);
+    struct tree_node *leaf = node_at(tree, path.ref[0]);
+    unsigned position = path.index[0];
 
-    descend(tree, key, &path);
-    leaf = node_at(tree, path.ref[0]);
-    position = leaf_position(tree, leaf, key, false, &equal);
     ALX_ASSERT(equal && leaf->refs[position] == old_ref);
     leaf->refs[position] = new_ref;
     if (position == 0) {
@@ -432,14 +424,12 @@ void tree_seek(const struct tree *tree, const struct tree_key *key, bool or_equa
                struct tree_cursor *out)
 {
     struct path path;
-    bool equal;
 
     out->levels = 0;
     if (tree->root == 0) {
         return;
     }
-    descend(tree, key, &path);
-    path.index[0] = leaf_position(tree, node_at(tree, path.ref[0]), key, !or_equal, &equal);
+    (void)descend(tree, key, !or_equal, &path);
     out->levels = path.levels;
     for (unsigned level = 0; level < path.levels; level++) {
         out->node[level] = path.ref[level];

@@ -83,24 +83,19 @@ enum alx_code namespace_new_over(struct metastore *store, const struct namespace
         ns->options = *options;
         ns->options.rocks = NULL; /* owned by the caller */
     }
-    code = namespace_init_tables(ns, err);
-    if (code != ALX_OK) {
-        goto out;
-    }
     ns->scratch = arena_new(LIMIT_COMMAND_MEMORY);
-    if (ns->scratch == NULL) {
-        code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no memory for the namespace");
-        goto out;
+    code = ns->scratch != NULL
+               ? namespace_init_tables(ns, err)
+               : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no memory for the namespace");
+    if (code == ALX_OK && ns->on_disk) {
+        code = namespace_load_notes(ns, err);
     }
-    code = ns->on_disk ? namespace_load_notes(ns, err) : ALX_OK;
     if (code != ALX_OK) {
-        goto out;
+        namespace_free(ns);
+        return code;
     }
     *out = ns;
-    ns = NULL;
-out:
-    namespace_free(ns);
-    return code;
+    return ALX_OK;
 }
 
 void namespace_free(struct namespace *ns)

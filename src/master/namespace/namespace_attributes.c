@@ -205,17 +205,6 @@ enum alx_code namespace_keep_ufs_version(struct change *change, const struct ino
 
 /* ---------------------------------------------------------------- xattrs */
 
-static Alluxd__Journal__Xattr *find_xattr(Alluxd__Journal__Xattr **xattrs, size_t count,
-                                          const char *name)
-{
-    for (size_t i = 0; i < count; i++) {
-        if (strcmp(xattrs[i]->name, name) == 0) {
-            return xattrs[i];
-        }
-    }
-    return NULL;
-}
-
 static bool removed_xattr(const Alluxd__Journal__SetAttributes *set, const char *name)
 {
     for (size_t i = 0; i < set->n_remove_xattrs; i++) {
@@ -244,20 +233,17 @@ static enum alx_code change_xattrs(struct change *change, const Alluxd__Journal_
     }
     for (size_t i = 0; i < set->n_set_xattrs; i++) {
         Alluxd__Journal__Xattr *wanted = set->set_xattrs[i];
-        Alluxd__Journal__Xattr *old =
-            wanted->name == NULL ? NULL : find_xattr(xattrs, count, wanted->name);
+        size_t at = 0;
 
         if (wanted->name == NULL) {
             return alx_fail(change->err, ALX_INVALID_ARGUMENT, "an xattr without a name");
         }
-        if (old == NULL) {
+        while (at < count && strcmp(xattrs[at]->name, wanted->name) != 0) {
+            at++;
+        }
+        if (at == count) {
             xattrs[count++] = wanted;
         } else if (!set->preserve_xattrs) {
-            size_t at = 0;
-
-            while (xattrs[at] != old) {
-                at++;
-            }
             xattrs[at] = wanted;
         }
     }

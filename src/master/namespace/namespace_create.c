@@ -60,7 +60,7 @@ static enum alx_code check_inode(struct change *change, const Alluxd__Journal__N
 static enum alx_code view_of_wire(struct change *change, const Alluxd__Journal__NewInode *wire,
                                   uint64_t parent_id, struct inode_view *out)
 {
-    enum alx_code code;
+    enum alx_code code = ALX_OK;
 
     *out = (struct inode_view){
         .id = wire->directory ? id_directory(wire->container) : id_file(wire->container),
@@ -91,14 +91,11 @@ static enum alx_code view_of_wire(struct change *change, const Alluxd__Journal__
     }
     if (wire->fingerprint != NULL) {
         code = namespace_split_fingerprint(change, wire->fingerprint, out);
-        if (code != ALX_OK) {
-            return code;
-        }
     }
-    if (wire->opt_attrs != NULL) {
-        return namespace_pack_opt_attrs(change, wire->opt_attrs, out);
+    if (code == ALX_OK && wire->opt_attrs != NULL) {
+        code = namespace_pack_opt_attrs(change, wire->opt_attrs, out);
     }
-    return ALX_OK;
+    return code;
 }
 
 /* Get the parent of the command's first inode. */
@@ -232,6 +229,7 @@ static enum alx_code create_chain(struct change *change,
     struct inode_view replaced = {0};
     struct place *places;
     struct inode_view *views;
+    size_t last = create->n_inodes - 1;
     uint64_t parent_id = create->parent_id;
     enum alx_code code = check_inodes(change, create);
 
@@ -262,26 +260,24 @@ static enum alx_code create_chain(struct change *change,
         parent_id = places[i].id;
     }
     if (code == ALX_OK && create->rewrite && replaced.id != 0) {
-        code = namespace_take_over(change, &replaced, NULL, &views[create->n_inodes - 1]);
+        code = namespace_take_over(change, &replaced, NULL, &views[last]);
     }
     if (code == ALX_OK && replaced.id != 0) {
-        code = namespace_keep_ufs_version(change, &replaced, &views[create->n_inodes - 1]);
+        code = namespace_keep_ufs_version(change, &replaced, &views[last]);
     }
-    if (code == ALX_OK && create->overwrite && !places[create->n_inodes - 1].exists &&
-        !views[create->n_inodes - 1].completed) {
-        code = note_alone(change, &views[create->n_inodes - 1]);
+    if (code == ALX_OK && create->overwrite && !places[last].exists && !views[last].completed) {
+        code = note_alone(change, &views[last]);
     }
     if (code != ALX_OK) {
         return code;
     }
     if (mount_point) {
-        if (places[create->n_inodes - 1].exists ||
-            !create->inodes[create->n_inodes - 1]->directory) {
+        if (places[last].exists || !create->inodes[last]->directory) {
             return alx_fail(change->err, ALX_ALREADY_EXISTS,
                             "Mount point %s already exists: choose a path that does not",
-                            namespace_path_for_message(ns, places[create->n_inodes - 1].id));
+                            namespace_path_for_message(ns, places[last].id));
         }
-        views[create->n_inodes - 1].mount_point = true;
+        views[last].mount_point = true;
     }
     if (replaced.id != 0) {
         change->result->replaced_id = replaced.id;
@@ -296,11 +292,11 @@ static enum alx_code create_chain(struct change *change,
             change->result->count++;
         }
     }
-    change->result->id = places[create->n_inodes - 1].id;
+    change->result->id = places[last].id;
     return ALX_OK;
 }
 
-/* Add one inode of a load, or skip it if it does not fit the tree. */
+/* Add one inode of a load, or skip it if it does not fit the tree. Call check_load() first. */
 static enum alx_code load_inode(struct change *change, const Alluxd__Journal__CreateInodes *create,
                                 size_t index, struct place *places)
 {
@@ -312,11 +308,6 @@ static enum alx_code load_inode(struct change *change, const Alluxd__Journal__Cr
 
     places[index] = (struct place){0};
     if (wire->has_parent_index) {
-        if (wire->parent_index >= index) {
-            return alx_fail(change->err, ALX_INVALID_ARGUMENT,
-                            "CreateInodes: parent_index %u of inode %zu", wire->parent_index,
-                            index);
-        }
         parent_id = places[wire->parent_index].id;
         if (parent_id == 0 || id_is_file(parent_id)) {
             return ALX_OK;

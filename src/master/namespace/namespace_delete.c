@@ -318,15 +318,12 @@ enum alx_code apply_rename(struct change *change, const Alluxd__Journal__Rename 
         code = before.directory ? alx_fail(change->err, ALX_INVALID_ARGUMENT, "%s is a directory",
                                            namespace_path_for_message(ns, before.id))
                                 : namespace_complete(change, rename->complete, &after);
-        if (code != ALX_OK) {
-            return code;
-        }
     }
-    if (rename->fingerprint != NULL) {
+    if (code == ALX_OK && rename->fingerprint != NULL) {
         code = namespace_split_fingerprint(change, rename->fingerprint, &after);
-        if (code != ALX_OK) {
-            return code;
-        }
+    }
+    if (code != ALX_OK) {
+        return code;
     }
     change->result->id = before.id;
     bool replaces = metastore_child(ns->store, rename->to_parent_id, rename->to_name,

@@ -181,53 +181,49 @@ enum alx_code namespace_complete(struct change *change,
                                  const Alluxd__Journal__CompleteFile *complete,
                                  struct inode_view *inode)
 {
-    const struct inode_view before = *inode;
-    struct inode_view after = before;
+    bool was_persisted = inode->persistence == INODE_PERSISTED;
     Alluxd__Journal__OptionalAttrs opt_attrs;
     uint64_t length = complete->length_bytes;
     enum alx_code code;
 
-    if (before.completed) {
+    if (inode->completed) {
         return alx_fail(change->err, ALX_ALREADY_EXISTS, "File %s has already been completed.",
-                        namespace_path_for_message(change->ns, before.id));
+                        namespace_path_for_message(change->ns, inode->id));
     }
-    code = namespace_copy_opt_attrs(change, &before, &opt_attrs);
+    code = namespace_copy_opt_attrs(change, inode, &opt_attrs);
     if (code == ALX_OK && !complete->has_length_bytes) {
-        code = committed_length(change, &before, &opt_attrs, &length);
+        code = committed_length(change, inode, &opt_attrs, &length);
     }
     if (code != ALX_OK) {
         return code;
     }
-    if (length >= LIMIT_FILE_BYTES || length / before.block_bytes >= LIMIT_BLOCKS_PER_FILE - 1 ||
+    if (length >= LIMIT_FILE_BYTES || length / inode->block_bytes >= LIMIT_BLOCKS_PER_FILE - 1 ||
         (complete->has_persistence && (unsigned)complete->persistence > INODE_LOST)) {
         return alx_fail(change->err, ALX_INVALID_ARGUMENT,
                         "File %s cannot have a length of %" PRIu64 " bytes in blocks of %" PRIu64,
-                        namespace_path_for_message(change->ns, before.id), length,
-                        before.block_bytes);
+                        namespace_path_for_message(change->ns, inode->id), length,
+                        inode->block_bytes);
     }
-    after.completed = true;
-    after.length_bytes = length;
-    after.block_count = (uint32_t)((length + before.block_bytes - 1) / before.block_bytes);
-    set_times(change, complete, &after);
-    if (complete->has_persistence && (before.persistence != INODE_PERSISTED || complete->unsent)) {
-        after.persistence = (uint8_t)complete->persistence;
+    inode->completed = true;
+    inode->length_bytes = length;
+    inode->block_count = (uint32_t)((length + inode->block_bytes - 1) / inode->block_bytes);
+    set_times(change, complete, inode);
+    if (complete->has_persistence && (!was_persisted || complete->unsent)) {
+        inode->persistence = (uint8_t)complete->persistence;
     }
     opt_attrs.has_blocks_committed = opt_attrs.has_partial_index = opt_attrs.has_partial_bytes = 0;
     opt_attrs.has_alone = opt_attrs.has_writer_id = 0;
     opt_attrs.has_synced =
-        opt_attrs.has_synced && aside_is_rewritten(before.name); /* until it is renamed */
+        opt_attrs.has_synced && aside_is_rewritten(inode->name); /* until it is renamed */
     if (complete->has_persist_after_ms) {
         opt_attrs.has_persist_after_ms = 1;
         opt_attrs.persist_after_ms = complete->persist_after_ms;
     }
-    code = namespace_pack_opt_attrs(change, &opt_attrs, &after);
+    code = namespace_pack_opt_attrs(change, &opt_attrs, inode);
     if (code == ALX_OK && complete->fingerprint != NULL) {
-        code = namespace_split_fingerprint(change, complete->fingerprint, &after);
-    } else if (code == ALX_OK && complete->unsent && before.persistence == INODE_PERSISTED) {
-        code = namespace_split_fingerprint(change, FINGERPRINT_UNKNOWN, &after);
-    }
-    if (code == ALX_OK) {
-        *inode = after;
+        code = namespace_split_fingerprint(change, complete->fingerprint, inode);
+    } else if (code == ALX_OK && complete->unsent && was_persisted) {
+        code = namespace_split_fingerprint(change, FINGERPRINT_UNKNOWN, inode);
     }
     return code;
 }

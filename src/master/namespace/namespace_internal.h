@@ -29,10 +29,6 @@
 
 #define NAMESPACE_JOURNAL_ID_BYTES 40u
 
-struct mount {
-    Alluxd__Journal__MountInfo *info; /* owned; mount_id, root_id, path and ufs_uri are set */
-};
-
 struct key_value {
     char *space, *key, *value; /* owned; one allocation, starting at @space */
 };
@@ -86,7 +82,8 @@ struct namespace
     _Atomic uint64_t next_container; /* above all containers ever used */
     _Atomic uint64_t next_allocated; /* above all containers ever allocated */
 
-    struct mount *mounts; /* by path */
+    /* Owned, by path. mount_id, root_id, path and ufs_uri are set. */
+    Alluxd__Journal__MountInfo **mounts;
     size_t mount_count;
     size_t mount_capacity;
     struct map mount_by_root; /* container -> info */
@@ -184,7 +181,7 @@ ALX_MUST_USE enum alx_code apply_commit_block(struct change *change,
                                               const Alluxd__Journal__CommitBlock *commit);
 ALX_MUST_USE enum alx_code apply_complete_file(struct change *change,
                                                const Alluxd__Journal__CompleteFile *complete);
-/* Mark @inode complete. The caller puts it. */
+/* Mark @inode complete. The caller puts it, or discards it on an error. */
 ALX_MUST_USE enum alx_code namespace_complete(struct change *change,
                                               const Alluxd__Journal__CompleteFile *complete,
                                               struct inode_view *inode);
@@ -224,6 +221,9 @@ ALX_MUST_USE enum alx_code apply_unmount(struct change *change,
                                          const Alluxd__Journal__Unmount *unmount);
 ALX_MUST_USE enum alx_code apply_update_mount(struct change *change,
                                               const Alluxd__Journal__UpdateMount *update);
+/* Deep-copy @info to the heap, by way of @scratch. Returns NULL if out of memory. */
+Alluxd__Journal__MountInfo *mount_info_copy(const Alluxd__Journal__MountInfo *info,
+                                            struct arena *scratch);
 /* Insert a mount. Takes ownership of @info (freed by protobuf_c_message_free_unpacked). */
 void namespace_insert_mount(struct namespace *ns, Alluxd__Journal__MountInfo *info);
 /* Return true if a mount point is at or below @inode. */

@@ -65,7 +65,7 @@ void namespace_mark_leaf_dirty(struct namespace *ns, unsigned set, uint64_t cont
 
 static void write_leaf(struct namespace *ns, unsigned set, uint64_t container)
 {
-    const void *leaf = inode_set_leaf(&ns->sets[set], container);
+    const void *leaf = radix_leaf(&ns->sets[set].radix, container);
     char key[2 + CONTAINER_BYTES] = {'s', (char)set};
 
     container_write(container & ~(uint64_t)(RADIX_LEAF_SLOTS - 1), key + 2);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/assert.h"
 #include "master/namespace/namespace_internal.h"
 
@@ -91,20 +92,14 @@ void namespace_put_key(struct namespace *ns, const char *space, const char *key,
     size_t key_bytes = strlen(key) + 1;
     size_t value_bytes = strlen(value) + 1;
     char *text = malloc(space_bytes + key_bytes + value_bytes);
+    bool reserved = ARRAY_RESERVE(ns->keys, ns->key_capacity, ns->key_count + 1);
 
-    ALX_ASSERT(text != NULL);
+    ALX_ASSERT(text != NULL && reserved);
     memcpy(text, space, space_bytes);
     memcpy(text + space_bytes, key, key_bytes);
     memcpy(text + space_bytes + key_bytes, value, value_bytes);
     if (is_at(ns, at, space, key)) {
         remove_key(ns, at);
-    }
-    if (ns->key_count == ns->key_capacity) {
-        size_t capacity = ns->key_capacity == 0 ? 16 : ns->key_capacity * 2;
-
-        ns->keys = realloc(ns->keys, capacity * sizeof(*ns->keys));
-        ALX_ASSERT(ns->keys != NULL);
-        ns->key_capacity = capacity;
     }
     memmove(ns->keys + at + 1, ns->keys + at, (ns->key_count - at) * sizeof(*ns->keys));
     ns->keys[at] = (struct key_value){

@@ -4,20 +4,25 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/assert.h"
 #include "master/namespace/namespace_internal.h"
 
 /* ---------------------------------------------------------------- reading */
 
+static size_t find_mount(const struct namespace *ns, int64_t mount_id)
+{
+    size_t i = 0;
+
+    while (i < ns->mount_count && ns->mounts[i]->mount_id != mount_id) {
+        i++;
+    }
+    return i;
+}
+
 bool namespace_mount(const struct namespace *ns, int64_t mount_id, struct mount_view *out)
 {
-    for (size_t i = 0; i < ns->mount_count; i++) {
-        if (ns->mounts[i].info->mount_id == mount_id) {
-            mount_view_of(ns->mounts[i].info, out);
-            return true;
-        }
-    }
-    return false;
+    return namespace_mount_at(ns, find_mount(ns, mount_id), out);
 }
 
 /* Scans all mounts; there are few. A parent sorts before its children, but other paths may sort
@@ -29,7 +34,7 @@ bool namespace_mount_of(const struct namespace *ns, const char *path, struct mou
     size_t best_bytes = 0;
 
     for (size_t i = 0; i < ns->mount_count; i++) {
-        const Alluxd__Journal__MountInfo *info = ns->mounts[i].info;
+        const Alluxd__Journal__MountInfo *info = ns->mounts[i];
         size_t bytes = strlen(info->path);
 
         if ((best == NULL || bytes > best_bytes) && path_has_prefix(path, info->path)) {
@@ -54,7 +59,7 @@ bool namespace_mount_at(const struct namespace *ns, size_t index, struct mount_v
     if (index >= ns->mount_count) {
         return false;
     }
-    mount_view_of(ns->mounts[index].info, out);
+    mount_view_of(ns->mounts[index], out);
     return true;
 }
 
@@ -66,7 +71,7 @@ size_t namespace_mount_count(const struct namespace *ns)
 bool namespace_has_mount_below(const struct namespace *ns, const char *path)
 {
     for (size_t i = 0; i < ns->mount_count; i++) {
-        const char *root = ns->mounts[i].info->path;
+        const char *root = ns->mounts[i]->path;
 
         if (strcmp(root, path) != 0 && path_has_prefix(root, path)) {
             return true;
@@ -81,7 +86,7 @@ bool namespace_covers_mount(const struct namespace *ns, const struct inode_view 
         return inode->mount_point;
     }
     for (size_t i = 0; i < ns->mount_count; i++) {
-        if (namespace_is_below(ns, ns->mounts[i].info->root_id, inode->id)) {
+        if (namespace_is_below(ns, ns->mounts[i]->root_id, inode->id)) {
             return true;
         }
     }
@@ -90,15 +95,10 @@ bool namespace_covers_mount(const struct namespace *ns, const struct inode_view 
 
 /* ---------------------------------------------------------------- the table */
 
-static void info_free(Alluxd__Journal__MountInfo *info)
-{
-    protobuf_c_message_free_unpacked(&info->base, NULL);
-}
-
 void namespace_free_mounts(struct namespace *ns)
 {
     for (size_t i = 0; i < ns->mount_count; i++) {
-        info_free(ns->mounts[i].info);
+        alluxd__journal__mount_info__free_unpacked(ns->mounts[i], NULL);
     }
     free(ns->mounts);
     map_deinit(&ns->mount_by_root);
@@ -109,7 +109,7 @@ static size_t position_of(const struct namespace *ns, const char *path)
 {
     size_t i = 0;
 
-    while (i < ns->mount_count && strcmp(ns->mounts[i].info->path, path) < 0) {
+    while (i < ns->mount_count && strcmp(ns->mounts[i]->path, path) < 0) {
         i++;
     }
     return i;
@@ -118,49 +118,31 @@ static size_t position_of(const struct namespace *ns, const char *path)
 void namespace_insert_mount(struct namespace *ns, Alluxd__Journal__MountInfo *info)
 {
     size_t at = position_of(ns, info->path);
-    bool kept;
+    bool kept = ARRAY_RESERVE(ns->mounts, ns->mount_capacity, ns->mount_count + 1) &&
+                map_put(&ns->mount_by_root, id_container(info->root_id), info);
 
-    if (ns->mount_count == ns->mount_capacity) {
-        size_t capacity = ns->mount_capacity == 0 ? 16 : ns->mount_capacity * 2;
-
-        ns->mounts = realloc(ns->mounts, capacity * sizeof(*ns->mounts));
-        ALX_ASSERT(ns->mounts != NULL);
-        ns->mount_capacity = capacity;
-    }
+    ALX_ASSERT(kept);
     memmove(ns->mounts + at + 1, ns->mounts + at, (ns->mount_count - at) * sizeof(*ns->mounts));
-    ns->mounts[at].info = info;
+    ns->mounts[at] = info;
     ns->mount_count++;
     ns->keys_version++;
-    kept = map_put(&ns->mount_by_root, id_container(info->root_id), info);
-    ALX_ASSERT(kept);
 }
 
 static void remove_mount(struct namespace *ns, size_t at)
 {
     ALX_ASSERT(at < ns->mount_count);
-    (void)map_remove(&ns->mount_by_root, id_container(ns->mounts[at].info->root_id));
-    info_free(ns->mounts[at].info);
+    (void)map_remove(&ns->mount_by_root, id_container(ns->mounts[at]->root_id));
+    alluxd__journal__mount_info__free_unpacked(ns->mounts[at], NULL);
     memmove(ns->mounts + at, ns->mounts + at + 1, (ns->mount_count - at - 1) * sizeof(*ns->mounts));
     ns->mount_count--;
     ns->keys_version++;
 }
 
-static size_t find_mount(const struct namespace *ns, int64_t mount_id)
-{
-    size_t i = 0;
-
-    while (i < ns->mount_count && ns->mounts[i].info->mount_id != mount_id) {
-        i++;
-    }
-    return i;
-}
-
-/* Deep-copy @info to the heap by packing and unpacking it. */
-static Alluxd__Journal__MountInfo *info_copy(struct namespace *ns,
-                                             const Alluxd__Journal__MountInfo *info)
+Alluxd__Journal__MountInfo *mount_info_copy(const Alluxd__Journal__MountInfo *info,
+                                            struct arena *scratch)
 {
     size_t bytes = alluxd__journal__mount_info__get_packed_size(info);
-    uint8_t *packed = arena_alloc(ns->scratch, bytes + 1);
+    uint8_t *packed = arena_alloc(scratch, bytes + 1);
 
     if (packed == NULL) {
         return NULL;
@@ -223,13 +205,13 @@ enum alx_code apply_mount(struct change *change, const Alluxd__Journal__Mount *m
     if (code != ALX_OK) {
         return code;
     }
-    info = info_copy(change->ns, mount->mount);
+    info = mount_info_copy(mount->mount, change->ns->scratch);
     if (info == NULL) {
         return alx_fail(change->err, ALX_RESOURCE_EXHAUSTED, "Mount: out of memory");
     }
     code = apply_create_mount_point(change, mount->create);
     if (code != ALX_OK) {
-        info_free(info);
+        alluxd__journal__mount_info__free_unpacked(info, NULL);
         return code;
     }
     info->has_root_id = 1;
@@ -248,16 +230,16 @@ enum alx_code apply_unmount(struct change *change, const Alluxd__Journal__Unmoun
         return alx_fail(change->err, ALX_NOT_FOUND, "There is no mount with id %" PRId64,
                         unmount->mount_id);
     }
-    if (ns->mounts[at].info->root_id == INODE_ROOT_ID) {
+    if (ns->mounts[at]->root_id == INODE_ROOT_ID) {
         return alx_fail(change->err, ALX_INVALID_ARGUMENT, "Cannot unmount the root");
     }
-    if (namespace_has_mount_below(ns, ns->mounts[at].info->path)) {
+    if (namespace_has_mount_below(ns, ns->mounts[at]->path)) {
         return alx_fail_posix(change->err, ALX_INVALID_ARGUMENT, EBUSY,
                               "%s contains other mount points: unmount them first",
-                              ns->mounts[at].info->path);
+                              ns->mounts[at]->path);
     }
-    namespace_get_known(ns, ns->mounts[at].info->root_id, &root);
-    namespace_drop_sync_points(ns, ns->mounts[at].info->path);
+    namespace_get_known(ns, ns->mounts[at]->root_id, &root);
+    namespace_drop_sync_points(ns, ns->mounts[at]->path);
     remove_mount(ns, at);
     change->result->id = root.id;
     namespace_touch(ns, root.parent_id, change->wall_ms);
@@ -286,11 +268,11 @@ enum alx_code apply_update_mount(struct change *change, const Alluxd__Journal__U
                         update->mount->mount_id);
     }
     wanted = *update->mount;
-    wanted.path = ns->mounts[at].info->path;
-    wanted.ufs_uri = ns->mounts[at].info->ufs_uri;
+    wanted.path = ns->mounts[at]->path;
+    wanted.ufs_uri = ns->mounts[at]->ufs_uri;
     wanted.has_root_id = 1;
-    wanted.root_id = ns->mounts[at].info->root_id;
-    info = info_copy(ns, &wanted);
+    wanted.root_id = ns->mounts[at]->root_id;
+    info = mount_info_copy(&wanted, ns->scratch);
     if (info == NULL) {
         return alx_fail(change->err, ALX_RESOURCE_EXHAUSTED, "UpdateMount: out of memory");
     }

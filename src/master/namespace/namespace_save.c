@@ -9,7 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/assert.h"
+#include "common/base/array.h"
+#include "common/base/messages.h"
 #include "common/base/numbers.h"
 #include "common/base/times.h"
 #include "master/metastore/inode_core.h"
@@ -19,6 +20,7 @@
 #define SAVE_VERSION 1u
 #define SAVE_BUFFER_BYTES 65536u /* the stream is framed: u32 length, then the data */
 #define SAVE_HEAD_BYTES 4u
+#define TEXTS_BYTES_MAX ((size_t)4 * LIMIT_COMMAND_MEMORY) /* sanity limit for one key or mount */
 
 /* Flags in an inode's first varint. 0 ends the list, so SAVE_INODE is always set. */
 enum {
@@ -230,7 +232,7 @@ static void save_tables(struct saver *saver)
     }
     put_number(saver, ns->mount_count);
     for (size_t i = 0; i < ns->mount_count; i++) {
-        save_mount(saver, ns->mounts[i].info);
+        save_mount(saver, ns->mounts[i]);
     }
 }
 
@@ -251,22 +253,10 @@ static void save_operations(struct saver *saver)
     }
 }
 
-static void saver_init(struct saver *saver, const struct namespace *ns, namespace_sink_fn sink,
-                       void *context)
-{
-    saver->ns = ns;
-    saver->sink = sink;
-    saver->context = context;
-    saver->failed = false;
-    saver->used = SAVE_HEAD_BYTES;
-    memset(&saver->previous, 0, sizeof(saver->previous));
-}
-
 bool namespace_save_tables(const struct namespace *ns, namespace_sink_fn sink, void *context)
 {
-    struct saver saver;
+    struct saver saver = {.ns = ns, .sink = sink, .context = context, .used = SAVE_HEAD_BYTES};
 
-    saver_init(&saver, ns, sink, context);
     save_tables(&saver);
     flush_piece(&saver);
     return !saver.failed;
@@ -274,9 +264,8 @@ bool namespace_save_tables(const struct namespace *ns, namespace_sink_fn sink, v
 
 bool namespace_save(const struct namespace *ns, namespace_sink_fn sink, void *context)
 {
-    struct saver saver;
+    struct saver saver = {.ns = ns, .sink = sink, .context = context, .used = SAVE_HEAD_BYTES};
 
-    saver_init(&saver, ns, sink, context);
     put_bytes(&saver, SAVE_MAGIC, strlen(SAVE_MAGIC));
     put_number(&saver, SAVE_VERSION);
     put_number(&saver, ns->next_container);
@@ -326,14 +315,13 @@ struct loader {
     char name[LIMIT_NAME_BYTES + 1];
     char last_name[LIMIT_NAME_BYTES + 1];
     size_t last_bytes;
-    uint64_t last_parent;
-    bool any;            /* at least one inode was loaded */
-    struct buf families; /* of struct family, by parent */
-    uint64_t parents;    /* directories with a non-zero child count */
+    struct family *families; /* by parent */
+    size_t family_count, family_capacity;
+    uint64_t parents; /* directories with a non-zero child count */
     char fingerprint[METASTORE_FINGERPRINT_MAX];
     size_t at, filled; /* within @piece */
     uint8_t piece[SAVE_BUFFER_BYTES];
-    struct buf text; /* long texts */
+    struct arena *texts; /* of one key or mount */
     struct buf opt_attrs;
 };
 
@@ -441,94 +429,38 @@ static size_t get_text(struct loader *loader, char *out, size_t max)
     return (size_t)bytes;
 }
 
-/* Append a string of at most @max bytes and a NUL to loader->text. Returns its offset. */
-static size_t get_long_text(struct loader *loader, size_t max)
+/* Read a string of at most @max bytes into loader->texts. Returns NULL only after a failure. */
+static char *get_long_text(struct loader *loader, size_t max)
 {
-    size_t offset = loader->text.length_bytes;
     uint64_t bytes = get_number(loader);
-    bool reserved;
+    char *text = bytes > max ? NULL : arena_alloc(loader->texts, (size_t)bytes + 1);
 
-    if (bytes > max || !buf_reserve(&loader->text, (size_t)bytes + 1)) {
+    if (text == NULL) {
         fail_damaged(loader, "the length of a text");
-        bytes = 0;
-        reserved = buf_reserve(&loader->text, 1);
-        ALX_ASSERT(reserved);
+        return NULL;
     }
-    get_bytes(loader, loader->text.data + offset, (size_t)bytes);
-    loader->text.data[offset + bytes] = '\0';
-    loader->text.length_bytes += (size_t)bytes + 1;
-    return offset;
-}
-
-static const char *text_at(const struct loader *loader, size_t offset)
-{
-    return (const char *)loader->text.data + offset;
+    get_bytes(loader, text, (size_t)bytes);
+    text[bytes] = '\0';
+    return text;
 }
 
 static void load_keys(struct loader *loader)
 {
     uint64_t count = get_number(loader);
 
+    if (count > LIMIT_KEYS) {
+        fail_damaged(loader, "the number of keys");
+    }
     for (uint64_t i = 0; i < count && loader->code == ALX_OK; i++) {
-        size_t space, key, value;
+        const char *space = get_long_text(loader, LIMIT_KEY_BYTES);
+        const char *key = get_long_text(loader, LIMIT_KEY_BYTES);
+        const char *value = get_long_text(loader, LIMIT_KEY_BYTES);
 
-        if (count > LIMIT_KEYS) {
-            fail_damaged(loader, "the number of keys");
-            return;
-        }
-        buf_clear(&loader->text);
-        space = get_long_text(loader, LIMIT_KEY_BYTES);
-        key = get_long_text(loader, LIMIT_KEY_BYTES);
-        value = get_long_text(loader, LIMIT_KEY_BYTES);
         if (loader->code == ALX_OK) {
-            namespace_put_key(loader->ns, text_at(loader, space), text_at(loader, key),
-                              text_at(loader, value));
+            namespace_put_key(loader->ns, space, key, value);
         }
+        arena_reset(loader->texts);
     }
-}
-
-/* Build a heap-allocated message for the mount table. */
-static Alluxd__Journal__MountInfo *build_mount(struct loader *loader, int64_t mount_id,
-                                               uint64_t root, const size_t *offsets,
-                                               size_t option_count, uint64_t flags)
-{
-    Alluxd__Journal__MountInfo info = ALLUXD__JOURNAL__MOUNT_INFO__INIT;
-    Alluxd__Journal__MountInfo *out = NULL;
-    struct arena *arena = arena_new(LIMIT_COMMAND_MEMORY);
-    uint8_t *packed;
-    size_t bytes;
-
-    if (arena == NULL) {
-        return NULL;
-    }
-    info.has_mount_id = info.has_root_id = info.has_read_only = info.has_shared = 1;
-    info.mount_id = mount_id;
-    info.root_id = id_directory(root);
-    info.path = (char *)(uintptr_t)text_at(loader, offsets[0]);
-    info.ufs_uri = (char *)(uintptr_t)text_at(loader, offsets[1]);
-    info.read_only = (flags & 1) != 0;
-    info.shared = (flags & 2) != 0;
-    info.options = arena_alloc(arena, (option_count + 1) * sizeof(*info.options));
-    for (size_t i = 0; info.options != NULL && i < option_count; i++) {
-        Alluxd__Journal__MountOption *option = arena_alloc(arena, sizeof(*option));
-
-        if (option == NULL) {
-            goto out;
-        }
-        alluxd__journal__mount_option__init(option);
-        option->key = (char *)(uintptr_t)text_at(loader, offsets[2 + 2 * i]);
-        option->value = (char *)(uintptr_t)text_at(loader, offsets[3 + 2 * i]);
-        info.options[info.n_options++] = option;
-    }
-    bytes = alluxd__journal__mount_info__get_packed_size(&info);
-    packed = arena_alloc(arena, bytes + 1);
-    if (info.options != NULL && packed != NULL) {
-        (void)alluxd__journal__mount_info__pack(&info, packed);
-        out = alluxd__journal__mount_info__unpack(NULL, bytes, packed);
-    }
-out:
-    arena_free(arena);
-    return out;
 }
 
 /* Load the mounts. Options are limited only by the entry size: anything applied must load. */
@@ -537,17 +469,14 @@ static void load_mounts(struct loader *loader)
     uint64_t count = get_number(loader);
 
     for (uint64_t i = 0; i < count && loader->code == ALX_OK; i++) {
-        int64_t id = (int64_t)get_number(loader);
-        uint64_t root = get_number(loader);
-        Alluxd__Journal__MountInfo *info;
-        size_t *offsets;
-        uint64_t flags;
-        uint64_t options;
-        size_t path, uri;
+        Alluxd__Journal__MountInfo info = ALLUXD__JOURNAL__MOUNT_INFO__INIT, *copy;
+        uint64_t root, flags, options;
 
-        buf_clear(&loader->text);
-        path = get_long_text(loader, LIMIT_PATH_BYTES);
-        uri = get_long_text(loader, LIMIT_KEY_BYTES);
+        info.has_mount_id = info.has_root_id = info.has_read_only = info.has_shared = 1;
+        info.mount_id = (int64_t)get_number(loader);
+        root = get_number(loader);
+        info.path = get_long_text(loader, LIMIT_PATH_BYTES);
+        info.ufs_uri = get_long_text(loader, LIMIT_KEY_BYTES);
         flags = get_number(loader);
         options = get_number(loader);
         if (count > LIMIT_MOUNTS || options > LIMIT_JOURNAL_ENTRY_BYTES ||
@@ -555,25 +484,28 @@ static void load_mounts(struct loader *loader)
             fail_damaged(loader, "a mount");
             return;
         }
-        offsets = malloc((2 + 2 * (size_t)options) * sizeof(*offsets));
-        if (offsets == NULL) {
-            loader->code = alx_fail(loader->err, ALX_RESOURCE_EXHAUSTED, "loading the mounts");
-            return;
+        info.root_id = id_directory(root);
+        info.read_only = (flags & 1) != 0;
+        info.shared = (flags & 2) != 0;
+        while (info.n_options < options && loader->code == ALX_OK) {
+            Alluxd__Journal__MountOption *option =
+                MESSAGE_APPEND(loader->texts, info.options, info.n_options,
+                               &alluxd__journal__mount_option__descriptor);
+
+            if (option == NULL) {
+                loader->code = alx_fail(loader->err, ALX_RESOURCE_EXHAUSTED, "loading the mounts");
+                return;
+            }
+            option->key = get_long_text(loader, LIMIT_JOURNAL_ENTRY_BYTES);
+            option->value = get_long_text(loader, LIMIT_JOURNAL_ENTRY_BYTES);
         }
-        offsets[0] = path;
-        offsets[1] = uri;
-        for (size_t at = 2; at < 2 + 2 * options; at++) {
-            offsets[at] = get_long_text(loader, LIMIT_JOURNAL_ENTRY_BYTES);
-        }
-        info = loader->code != ALX_OK
-                   ? NULL
-                   : build_mount(loader, id, root, offsets, (size_t)options, flags);
-        free(offsets);
-        if (info == NULL) {
+        copy = loader->code == ALX_OK ? mount_info_copy(&info, loader->texts) : NULL;
+        if (copy == NULL) {
             fail_damaged(loader, "a mount");
             return;
         }
-        namespace_insert_mount(loader->ns, info);
+        namespace_insert_mount(loader->ns, copy);
+        arena_reset(loader->texts);
     }
 }
 
@@ -708,22 +640,6 @@ static void load_inode(struct loader *loader, unsigned bits, struct inode_view *
     load_texts(loader, bits, out);
 }
 
-/* Count a child. Inodes are sorted by parent, so only the last family can match. Returns false if
- * out of memory. */
-static bool count_child(struct loader *loader, uint64_t parent)
-{
-    struct family family = {.parent = parent, .children = 1};
-    struct buf *families = &loader->families;
-
-    if (families->length_bytes > 0 && parent == loader->last_parent) {
-        struct family *last = (struct family *)(void *)(families->data + families->length_bytes);
-
-        last[-1].children++;
-        return true;
-    }
-    return buf_append(families, &family, sizeof(family));
-}
-
 /* Record @inode. Returns true if it sorts after the previous one and has a new id. */
 static bool accept_inode(struct loader *loader, const struct inode_view *inode)
 {
@@ -731,20 +647,23 @@ static bool accept_inode(struct loader *loader, const struct inode_view *inode)
     uint64_t parent = id_container(inode->parent_id);
     size_t common = inode->name_bytes < loader->last_bytes ? inode->name_bytes : loader->last_bytes;
     int order = memcmp(loader->last_name, inode->name, common);
-    bool rises = loader->last_bytes < inode->name_bytes;
+    bool rises = order < 0 || (order == 0 && loader->last_bytes < inode->name_bytes);
+    /* Inodes are sorted by parent, so only the last family can match. */
+    struct family *last =
+        loader->family_count > 0 ? &loader->families[loader->family_count - 1] : NULL;
 
-    rises = order < 0 || (order == 0 && rises);
-    if (loader->any &&
-        (parent < loader->last_parent || (parent == loader->last_parent && !rises))) {
+    if (last != NULL && (parent < last->parent || (parent == last->parent && !rises))) {
         return false;
     }
-    if (!count_child(loader, parent)) {
+    if (last != NULL && parent == last->parent) {
+        last->children++;
+    } else if (ARRAY_RESERVE(loader->families, loader->family_capacity, loader->family_count + 1)) {
+        loader->families[loader->family_count++] = (struct family){.parent = parent, .children = 1};
+    } else {
         loader->code =
             alx_fail(loader->err, ALX_RESOURCE_EXHAUSTED, "no memory for the directories");
         return false;
     }
-    loader->any = true;
-    loader->last_parent = parent;
     loader->last_bytes = inode->name_bytes;
     memcpy(loader->last_name, inode->name, inode->name_bytes);
     if (inode_set_has(&loader->seen, container)) {
@@ -776,11 +695,10 @@ static bool is_family_consistent(const struct namespace *ns, const struct family
 /* Return true if all families are consistent and no directory lacks its children. */
 static bool is_tree(const struct loader *loader)
 {
-    const struct family *families = (const struct family *)(const void *)loader->families.data;
-    size_t count = loader->families.length_bytes / sizeof(*families);
+    const struct family *families = loader->families;
     uint64_t parents = 0;
 
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < loader->family_count; i++) {
         if (families[i].parent != 0) {
             if (!is_family_consistent(loader->ns, &families[i])) {
                 return false;
@@ -831,15 +749,16 @@ static struct loader *loader_new(struct namespace *ns, namespace_source_fn sourc
 {
     struct loader *loader = calloc(1, sizeof(*loader));
 
-    if (loader != NULL) {
-        loader->ns = ns;
-        loader->source = source;
-        loader->context = context;
-        loader->err = err;
-        inode_set_init(&loader->seen);
-    } else {
+    if (loader == NULL || (loader->texts = arena_new(TEXTS_BYTES_MAX)) == NULL) {
+        free(loader);
         (void)alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no memory for loading a checkpoint");
+        return NULL;
     }
+    loader->ns = ns;
+    loader->source = source;
+    loader->context = context;
+    loader->err = err;
+    inode_set_init(&loader->seen);
     return loader;
 }
 
@@ -848,9 +767,9 @@ static enum alx_code loader_end(struct loader *loader)
     enum alx_code code = loader->code;
 
     inode_set_deinit(&loader->seen);
-    buf_deinit(&loader->text);
+    arena_free(loader->texts);
     buf_deinit(&loader->opt_attrs);
-    buf_deinit(&loader->families);
+    free(loader->families);
     free(loader);
     return code;
 }
