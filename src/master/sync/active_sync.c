@@ -185,10 +185,10 @@ static bool apply_change(struct branch *branch, const struct ufs_event_batch *ch
     if (change->tree || change->whole) {
         return sync_path(branch, change->path, change->tree ? SYNC_IN_MOUNT : SYNC_CHILDREN);
     }
-    for (size_t i = 0; done && i < change->name_count; i++) {
-        if (change->names[i][0] == '\0') {
+    for (size_t i = 0; done && i < change->names.count; i++) {
+        if (change->names.items[i][0] == '\0') {
             done = sync_path(branch, change->path, SYNC_SELF);
-        } else if (path_join(change->path, change->names[i], path)) {
+        } else if (path_join(change->path, change->names.items[i], path)) {
             done = sync_path(branch, path, SYNC_SELF);
         }
     }
@@ -329,11 +329,9 @@ static bool branch_start(struct branch *branch, bool old)
 /* Join and free the branches that have ended, or all if @all. */
 static void join_branches(struct active_sync *sync, bool all)
 {
-    for (struct list_node *node = sync->branches.next, *next; node != &sync->branches;
-         node = next) {
+    list_for_each_safe (node, &sync->branches) {
         struct branch *branch = container_of(node, struct branch, link);
 
-        next = node->next;
         if (all || atomic_load(&branch->ended)) {
             (void)pthread_join(branch->thread, NULL);
             list_remove(&branch->link);
@@ -371,15 +369,14 @@ static void want_branch(struct point_scan *point_scan, const char *path,
 
 bool active_sync_covers(const struct namespace *ns, const char *path)
 {
-    char at[PATH_BUFFER_BYTES], above[PATH_BUFFER_BYTES];
+    char at[PATH_BUFFER_BYTES];
 
     (void)snprintf(at, sizeof(at), "%s", path);
     while (namespace_key(ns, SYNC_POINT_SPACE, at) == NULL) {
         if (strcmp(at, "/") == 0) {
             return false;
         }
-        path_parent(at, above);
-        memcpy(at, above, sizeof(at));
+        path_parent(at, at);
     }
     return true;
 }

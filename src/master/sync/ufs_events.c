@@ -26,10 +26,7 @@ struct ufs_events *ufs_events_new(size_t names_max)
 
 void ufs_event_batch_free(struct ufs_event_batch *change)
 {
-    for (size_t i = 0; i < change->name_count; i++) {
-        free(change->names[i]);
-    }
-    free(change->names);
+    text_list_deinit(&change->names);
     free(change);
 }
 
@@ -65,9 +62,8 @@ static struct ufs_event_batch *change_of(struct ufs_events *events, const char *
         return NULL;
     }
     change->path = memcpy(change + 1, path, bytes + 1);
-    change->names = calloc(events->names_max + 1, sizeof(*change->names));
     change->first_ms = change->last_ms = now_ms;
-    if (change->names == NULL || !map_put_text(&events->by_path, change->path, bytes, change)) {
+    if (!map_put_text(&events->by_path, change->path, bytes, change)) {
         ufs_event_batch_free(change);
         return NULL;
     }
@@ -77,17 +73,16 @@ static struct ufs_event_batch *change_of(struct ufs_events *events, const char *
 
 static bool add_name(struct ufs_events *events, struct ufs_event_batch *change, const char *name)
 {
-    for (size_t i = 0; i < change->name_count; i++) {
-        if (strcmp(change->names[i], name) == 0) {
+    for (size_t i = 0; i < change->names.count; i++) {
+        if (strcmp(change->names.items[i], name) == 0) {
             return true;
         }
     }
-    if (change->name_count == events->names_max) {
+    if (change->names.count == events->names_max) {
         change->whole = true;
         return true;
     }
-    change->names[change->name_count] = strdup(name);
-    return change->names[change->name_count++] != NULL;
+    return text_list_add(&change->names, name);
 }
 
 bool ufs_events_add(struct ufs_events *events, const char *directory, const char *name, bool tree,
@@ -143,8 +138,8 @@ bool ufs_events_put_back(struct ufs_events *events, struct ufs_event_batch *chan
         now->tree = now->tree || change->tree;
         now->whole = now->whole || change->whole;
     }
-    for (size_t i = 0; kept && !now->whole && i < change->name_count; i++) {
-        kept = add_name(events, now, change->names[i]);
+    for (size_t i = 0; kept && !now->whole && i < change->names.count; i++) {
+        kept = add_name(events, now, change->names.items[i]);
     }
     ufs_event_batch_free(change);
     return kept;

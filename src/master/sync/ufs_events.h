@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/array.h"
 #include "common/base/list.h"
 
 #define UFS_EVENTS_SETTLE_MS 200u /* quiet time before names are synced */
@@ -20,8 +21,7 @@ struct ufs_events;
 struct ufs_event_batch {
     bool tree;  /* sync the whole subtree */
     bool whole; /* sync all children, not only @names */
-    char **names;
-    size_t name_count;
+    struct text_list names;
     const char *path; /* of the directory */
     /* Private. */
     struct list_node link;

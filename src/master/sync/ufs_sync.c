@@ -17,16 +17,13 @@
 /* One run and its waiters. A sync request must see the UFS as of now or later, so it can join only
  * a run that has not started. Otherwise it waits for the next run. */
 struct flight {
-    struct ufs_sync *sync;
+    struct sync_task task; /* its path is the end of @key */
     struct pool_job job;
     struct ufs_mount *mount;
     struct list_node now, next; /* of sync_request */
     bool started;
-    enum sync_depth depth;
-    enum sync_load load;
     int64_t interval_ms; /* the smallest among the waiters */
     size_t key_bytes;
-    char *path; /* in the same memory, behind the key */
     char key[];
 };
 
@@ -112,9 +109,7 @@ static bool was_synced(struct ufs_sync *sync, const char *path, int64_t mount_id
         if (strcmp(at, "/") == 0) {
             return false;
         }
-        char parent[PATH_BUFFER_BYTES];
-        path_parent(at, parent);
-        memcpy(at, parent, sizeof(at));
+        path_parent(at, at);
     }
 }
 
@@ -173,7 +168,7 @@ void ufs_sync_mark_stale(struct ufs_sync *sync, const char *path)
 {
     int64_t now_ms = mark_ms(sync);
     struct path_note note = {.self_ms = now_ms};
-    char at[PATH_BUFFER_BYTES], parent[PATH_BUFFER_BYTES];
+    char at[PATH_BUFFER_BYTES];
 
     path_cache_forget(sync->absent, path);
     if (path_cache_free_slots(sync->marks) <= path_depth(path)) {
@@ -188,8 +183,7 @@ void ufs_sync_mark_stale(struct ufs_sync *sync, const char *path)
             break;
         }
         note = (struct path_note){.children_ms = note.self_ms, .recursive_ms = now_ms};
-        path_parent(at, parent);
-        memcpy(at, parent, sizeof(at));
+        path_parent(at, at);
     }
     atomic_store(&sync->marked, true);
 }
@@ -202,7 +196,7 @@ static int64_t later(int64_t a, int64_t b)
 /* Return when a path that such a request covers was last marked stale, or 0. */
 static int64_t marked_ms(struct ufs_sync *sync, const char *path, enum sync_depth depth)
 {
-    char at[PATH_BUFFER_BYTES], parent[PATH_BUFFER_BYTES];
+    char at[PATH_BUFFER_BYTES];
     struct path_note note;
     int64_t found_ms = 0;
 
@@ -220,8 +214,7 @@ static int64_t marked_ms(struct ufs_sync *sync, const char *path, enum sync_dept
         if (strcmp(at, "/") == 0) {
             return found_ms;
         }
-        path_parent(at, parent);
-        memcpy(at, parent, sizeof(at));
+        path_parent(at, at);
     }
 }
 
@@ -315,8 +308,7 @@ void ufs_sync_keys_changed(struct ufs_sync *sync)
 
 int64_t ufs_sync_path_interval(struct ufs_sync *sync, const char *path, int64_t otherwise_ms)
 {
-    char space[sizeof(PATH_CONF_SPACE) + PATH_BUFFER_BYTES] = PATH_CONF_SPACE;
-    char *at = space + strlen(PATH_CONF_SPACE), above[PATH_BUFFER_BYTES];
+    char at[PATH_BUFFER_BYTES];
     const char *value;
     struct alx_error err;
     int64_t ms;
@@ -324,14 +316,9 @@ int64_t ufs_sync_path_interval(struct ufs_sync *sync, const char *path, int64_t 
     if (!atomic_load_explicit(&sync->path_intervals, memory_order_relaxed)) {
         return otherwise_ms;
     }
-    (void)snprintf(at, PATH_BUFFER_BYTES, "%s", path);
     namespace_rdlock(sync->master->ns);
-    while ((value = namespace_key(sync->master->ns, space,
-                                  CONF_ALLUXIO_USER_FILE_METADATA_SYNC_INTERVAL)) == NULL &&
-           strcmp(at, "/") != 0) {
-        path_parent(at, above);
-        memcpy(at, above, strlen(above) + 1);
-    }
+    value = namespace_path_default(sync->master->ns, path,
+                                   CONF_ALLUXIO_USER_FILE_METADATA_SYNC_INTERVAL, at);
     if (value == NULL || conf_parse_ms(value, &ms, &err) != ALX_OK) {
         ms = otherwise_ms;
     }
@@ -380,25 +367,20 @@ static void complete_requests(struct list_node *waiting, const struct alx_error 
     }
 }
 
-struct flight_task {
-    struct sync_task task;
-    struct flight *flight;
-};
-
 static void report_progress(struct sync_task *task, const char *path)
 {
-    struct flight *flight = container_of(task, struct flight_task, task)->flight;
+    struct flight *flight = container_of(task, struct flight, task);
     struct sync_request *requests[SETTLED_MAX];
     struct list_node *node;
     size_t count = 0;
 
     /* The requests stay valid until this thread completes them. */
-    pthread_mutex_lock(&flight->sync->lock);
+    pthread_mutex_lock(&task->sync->lock);
     for (node = flight->now.next; node != &flight->now && count < SETTLED_MAX; node = node->next) {
         requests[count] = container_of(node, struct sync_request, link);
         count += requests[count]->settled != NULL;
     }
-    pthread_mutex_unlock(&flight->sync->lock);
+    pthread_mutex_unlock(&task->sync->lock);
     for (size_t i = 0; i < count; i++) {
         requests[i]->settled(requests[i], path);
     }
@@ -407,14 +389,11 @@ static void report_progress(struct sync_task *task, const char *path)
 static void flight_run(struct pool_job *job)
 {
     struct flight *flight = container_of(job, struct flight, job);
-    struct ufs_sync *sync = flight->sync;
+    struct sync_task *task = &flight->task;
+    struct ufs_sync *sync = task->sync;
     bool again;
 
     do {
-        struct flight_task run = {
-            .flight = flight,
-            .task = {
-                .sync = sync, .path = flight->path, .depth = flight->depth, .load = flight->load}};
         struct alx_error err = {0};
         struct list_node done;
         uint64_t start_ms = clock_mono_ms(sync->master->clock);
@@ -422,16 +401,17 @@ static void flight_run(struct pool_job *job)
         list_init(&done);
         pthread_mutex_lock(&sync->lock);
         flight->started = true;
-        run.task.interval_ms = flight->interval_ms;
-        run.task.settled = flight->interval_ms < 0 ? report_progress : NULL;
+        task->changes = 0;
+        task->interval_ms = flight->interval_ms;
+        task->settled = flight->interval_ms < 0 ? report_progress : NULL;
         pthread_mutex_unlock(&sync->lock);
         metric_add(sync->ops, 1);
-        enum alx_code code = sync_task_run(&run.task, &err);
+        enum alx_code code = sync_task_run(task, &err);
         if (code == ALX_OK) {
             alx_error_clear(&err); /* left by an intermediate call, such as a stat */
         }
         metric_add(code == ALX_OK ? sync->successes : sync->failures, 1);
-        metric_add(sync->no_changes, code == ALX_OK && run.task.changes == 0);
+        metric_add(sync->no_changes, code == ALX_OK && task->changes == 0);
         metric_add(sync->time_ms, (int64_t)(clock_mono_ms(sync->master->clock) - start_ms));
         pthread_mutex_lock(&sync->lock);
         list_splice_back(&done, &flight->now);
@@ -450,21 +430,19 @@ static void flight_run(struct pool_job *job)
 static struct flight *flight_new(struct ufs_sync *sync, const struct sync_request *request,
                                  const char *key)
 {
-    size_t key_bytes = strlen(key), path_bytes = strlen(request->path);
-    struct flight *flight = malloc(sizeof(*flight) + key_bytes + path_bytes + 2);
+    size_t key_bytes = strlen(key);
+    struct flight *flight = malloc(sizeof(*flight) + key_bytes + 1);
 
     if (flight == NULL) {
         return NULL;
     }
-    *flight = (struct flight){.sync = sync,
-                              .job = {.run = flight_run},
-                              .depth = request->depth,
-                              .load = request->load,
-                              .interval_ms = request->interval_ms,
-                              .key_bytes = key_bytes};
+    *flight =
+        (struct flight){.task = {.sync = sync, .depth = request->depth, .load = request->load},
+                        .job = {.run = flight_run},
+                        .interval_ms = request->interval_ms,
+                        .key_bytes = key_bytes};
     memcpy(flight->key, key, key_bytes + 1);
-    flight->path = flight->key + key_bytes + 1;
-    memcpy(flight->path, request->path, path_bytes + 1);
+    flight->task.path = flight->key + key_bytes - strlen(request->path);
     list_init(&flight->now);
     list_init(&flight->next);
     return flight;

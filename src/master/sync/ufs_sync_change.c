@@ -11,12 +11,6 @@ static void change_made(struct proposal *proposal)
     sem_post(&container_of(proposal, struct sync_change, proposal)->made);
 }
 
-Alluxd__Journal__Command sync_command(const struct sync_run *run,
-                                      Alluxd__Journal__Command__ChangeCase which)
-{
-    return journal_command(run->sync->master->clock, which);
-}
-
 enum alx_code sync_change_begin(struct sync_run *run, struct sync_change *change,
                                 const Alluxd__Journal__Command *command)
 {
@@ -24,6 +18,39 @@ enum alx_code sync_change_begin(struct sync_run *run, struct sync_change *change
     sem_init(&change->made, 0, 0);
     return journal_propose_command(run->sync->master->journal, &change->proposal, command,
                                    run->scratch, run->err);
+}
+
+enum alx_code sync_begin_load(struct sync_run *run, struct sync_change *change,
+                              const struct sync_place *directory,
+                              Alluxd__Journal__NewInode **inodes, size_t count, bool loaded)
+{
+    Alluxd__Journal__Command command =
+        journal_command(run->sync->master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_CREATE_INODES);
+    Alluxd__Journal__CreateInodes create = ALLUXD__JOURNAL__CREATE_INODES__INIT;
+
+    sync_number_inodes(run, inodes, count);
+    create.has_parent_id = 1;
+    create.parent_id = directory->inode.id;
+    create.parent_path = (char *)directory->path;
+    create.has_load = create.load = 1;
+    create.n_inodes = count;
+    create.inodes = inodes;
+    create.has_children_loaded = create.children_loaded = loaded;
+    command.create_inodes = &create;
+    return sync_change_begin(run, change, &command);
+}
+
+enum alx_code sync_begin_update(struct sync_run *run, struct sync_change *change,
+                                Alluxd__Journal__UfsChange **changes, size_t count)
+{
+    Alluxd__Journal__Command command =
+        journal_command(run->sync->master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_UPDATE_FROM_UFS);
+    Alluxd__Journal__UpdateFromUfs update = ALLUXD__JOURNAL__UPDATE_FROM_UFS__INIT;
+
+    update.n_changes = count;
+    update.changes = changes;
+    command.update_from_ufs = &update;
+    return sync_change_begin(run, change, &command);
 }
 
 enum alx_code sync_change_wait(struct sync_run *run, struct sync_change *change)
@@ -42,8 +69,8 @@ enum alx_code sync_change_wait(struct sync_run *run, struct sync_change *change)
 void sync_names_begin(struct sync_run *run, const struct sync_place *directory)
 {
     /* Only fully loaded directories are delegated. */
-    struct delegation_change change = {.directory_id = directory->id,
-                                       .at_once = !directory->children_loaded};
+    struct delegation_change change = {.directory_id = directory->inode.id,
+                                       .at_once = !directory->inode.children_loaded};
     uint32_t ms;
 
     while ((ms = delegations_begin_change(run->sync->master->delegations, &change)) > 0) {

@@ -64,25 +64,12 @@ static enum alx_code merge_known(struct merge *merge, const struct inode_view *i
                                  const struct sync_child *child)
 {
     struct sync_run *run = merge->run;
-    struct sync_known known = {.id = inode->id,
-                               .parent_id = inode->parent_id,
-                               .length_bytes = inode->length_bytes,
-                               .name = inode->name,
-                               .owner = inode->owner,
-                               .group = inode->group,
-                               .mode = inode->mode,
-                               .type = sync_type_of(inode->directory, inode->link),
-                               .modification_ns = inode->modification_ns,
-                               .block_count = inode->block_count,
-                               .pinned = inode->pinned,
-                               .unpersisted = inode->persistence != INODE_PERSISTED,
-                               .written = inode->written};
+    struct sync_known known = {.inode = inode};
     Alluxd__Journal__UfsChange *change;
     char path[PATH_BUFFER_BYTES];
     struct ufs_status status;
 
-    if (!merge->compare || !sync_compares(inode->persistence, inode->directory) ||
-        !inode->completed || inode->mount_point) {
+    if (!merge->compare || !sync_compares(inode)) {
         return ALX_OK;
     }
     if (child == NULL && inode->directory &&
@@ -138,7 +125,7 @@ static enum alx_code merge_some(struct merge *merge)
 {
     struct inode_view views[PAGE];
     size_t count =
-        namespace_children(merge->run->ns, merge->directory->id, merge->after, views, PAGE);
+        namespace_children(merge->run->ns, merge->directory->inode.id, merge->after, views, PAGE);
     enum alx_code code = ALX_OK;
 
     if (memory_read_missed(&merge->read)) {
@@ -228,8 +215,9 @@ enum alx_code sync_note_gone(struct sync_run *run, const char *path, uint64_t id
         memory_read_begin(&read, run->ns);
         there = namespace_get(run->ns, id, &inode) && inode.directory;
     } while (memory_read_retry(&read));
-    return there ? sync_paths_add(run->clearing ? &run->gone_within : &run->gone, path, run->err)
-                 : ALX_OK;
+    return !there || text_list_add(run->clearing ? &run->gone_within : &run->gone, path)
+               ? ALX_OK
+               : sync_no_memory(run);
 }
 
 static enum alx_code note_refused(struct merge *merge)
@@ -297,39 +285,6 @@ static enum alx_code merge_note(struct merge *merge)
     return code;
 }
 
-/* The two parts of a batch. With the guard locked. */
-static enum alx_code begin_creates(struct merge *merge, bool loaded, struct sync_change *change)
-{
-    struct sync_run *run = merge->run;
-    Alluxd__Journal__Command command =
-        sync_command(run, ALLUXD__JOURNAL__COMMAND__CHANGE_CREATE_INODES);
-    Alluxd__Journal__CreateInodes create = ALLUXD__JOURNAL__CREATE_INODES__INIT;
-
-    sync_number_inodes(run, merge->batch.creates, merge->batch.create_count);
-    create.has_parent_id = 1;
-    create.parent_id = merge->directory->id;
-    create.parent_path = (char *)merge->directory->path;
-    create.has_load = create.load = 1;
-    create.n_inodes = merge->batch.create_count;
-    create.inodes = merge->batch.creates;
-    create.has_children_loaded = 1;
-    create.children_loaded = loaded;
-    command.create_inodes = &create;
-    return sync_change_begin(run, change, &command);
-}
-
-static enum alx_code begin_changes(struct merge *merge, struct sync_change *change)
-{
-    Alluxd__Journal__Command command =
-        sync_command(merge->run, ALLUXD__JOURNAL__COMMAND__CHANGE_UPDATE_FROM_UFS);
-    Alluxd__Journal__UpdateFromUfs update = ALLUXD__JOURNAL__UPDATE_FROM_UFS__INIT;
-
-    update.n_changes = merge->batch.change_count;
-    update.changes = merge->batch.changes;
-    command.update_from_ufs = &update;
-    return sync_change_begin(merge->run, change, &command);
-}
-
 /* In a walk, pipeline a batch that has only creates. */
 static enum alx_code take_pending(struct merge *merge, struct sync_pending **out_pending)
 {
@@ -352,7 +307,7 @@ static enum alx_code merge_propose(struct merge *merge)
     struct sync_change created, changed;
     bool adds = batch->create_count > 0, did_create = false, did_change = false, loaded;
     enum alx_code code = sync_check_settled(
-        run, merge->directory, batch->change_count > 0 || merge->directory->children_loaded);
+        run, merge->directory, batch->change_count > 0 || merge->directory->inode.children_loaded);
     enum alx_code later;
 
     if (code == ALX_OK) {
@@ -371,16 +326,17 @@ static enum alx_code merge_propose(struct merge *merge)
     merge_filter(merge);
     loaded = merge->mark && merge->finished && !merge->dropped;
     if (code == ALX_OK && batch->create_count > 0) {
-        code = begin_creates(merge, loaded, pending != NULL ? &pending->change : &created);
+        code = sync_begin_load(run, pending != NULL ? &pending->change : &created, merge->directory,
+                               batch->creates, batch->create_count, loaded);
         did_create = code == ALX_OK;
     }
     if (code == ALX_OK && batch->change_count > 0) {
-        code = begin_changes(merge, &changed);
+        code = sync_begin_update(run, &changed, batch->changes, batch->change_count);
         did_change = code == ALX_OK;
     }
     ufs_guard_unlock(guard);
     if (did_create && pending != NULL) {
-        sync_pending_keep(run, pending, merge->directory->id);
+        sync_pending_keep(run, pending, merge->directory->inode.id);
         merge->kept = true;
         merge->mark = merge->mark && !loaded;
         return ALX_OK;
@@ -391,7 +347,7 @@ static enum alx_code merge_propose(struct merge *merge)
         code = code == ALX_OK ? later : code;
     }
     if (adds) {
-        sync_names_end(run, merge->directory->id);
+        sync_names_end(run, merge->directory->inode.id);
     }
     if (did_change) {
         later = sync_change_wait(run, &changed);
@@ -430,11 +386,11 @@ static enum alx_code merge_children(struct merge *merge)
 static enum alx_code set_children_loaded(struct sync_run *run, const struct sync_place *place)
 {
     Alluxd__Journal__Command command =
-        sync_command(run, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_ATTRIBUTES);
+        journal_command(run->sync->master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_ATTRIBUTES);
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
     struct namespace_result result;
     struct sync_pending *pending;
-    uint64_t id = place->id;
+    uint64_t id = place->inode.id;
 
     set.n_ids = 1;
     set.ids = &id;
@@ -483,7 +439,7 @@ static enum alx_code list_and_merge(struct sync_run *run, const struct sync_plac
     code = listing->error.code;
     if (listing->out_of_memory) {
         code = sync_no_memory(run);
-    } else if (code == ALX_NOT_FOUND && (!compare || place->mount_point)) {
+    } else if (code == ALX_NOT_FOUND && (!compare || place->inode.mount_point)) {
         /* The directory is not in the UFS. The sync of the directory itself handles that. */
         code = sync_check_in_place(run, place, listing->moment);
     } else if (code != ALX_OK && code != ALX_NOT_FOUND) {
@@ -530,7 +486,7 @@ static void load_target(struct sync_run *run, const char *link_path)
             break;
         }
         memcpy(loaded, route.path, sizeof(loaded));
-        if (sync_load_path(run, loaded) != ALX_OK) {
+        if (sync_settle_self(run, loaded, false) != ALX_OK) {
             break;
         }
     }
@@ -554,11 +510,11 @@ enum alx_code sync_settle_children(struct sync_run *run, const char *path, bool 
     struct sync_place place;
     enum alx_code code = sync_lookup(run, path, &place);
 
-    if (code != ALX_OK || place.missing != NULL || !place.directory ||
-        place.persistence != INODE_PERSISTED) {
+    if (code != ALX_OK || place.missing != NULL || !place.inode.directory ||
+        place.inode.persistence != INODE_PERSISTED) {
         return code;
     }
-    if (!compare && place.children_loaded && run->task->load != SYNC_LOAD_ALWAYS) {
+    if (!compare && place.inode.children_loaded && run->task->load != SYNC_LOAD_ALWAYS) {
         return ALX_OK;
     }
     code = sync_open_mount(run, place.mount_id);
@@ -566,7 +522,7 @@ enum alx_code sync_settle_children(struct sync_run *run, const char *path, bool 
         return code;
     }
     bool noting = run->task->findings != NULL;
-    code = list_and_merge(run, &place, compare, !place.children_loaded && !noting, SIZE_MAX);
+    code = list_and_merge(run, &place, compare, !place.inode.children_loaded && !noting, SIZE_MAX);
     if (code == ALX_OK && !noting) {
         struct path_note note = {.mount_id = place.mount_id,
                                  .self_ms = compare ? run->start_ms : 0,
@@ -584,7 +540,7 @@ enum alx_code sync_settle_children(struct sync_run *run, const char *path, bool 
 void sync_load_neighbours(struct sync_run *run, const struct sync_place *directory,
                           uint64_t known_count)
 {
-    if (directory->children_loaded || known_count < NEIGHBOURS_FROM ||
+    if (directory->inode.children_loaded || known_count < NEIGHBOURS_FROM ||
         (known_count & (known_count - 1)) != 0) {
         return;
     }

@@ -13,7 +13,7 @@
 static bool inherit_pin(struct sync_run *run, const struct sync_place *parent,
                         Alluxd__Journal__NewInode *inode)
 {
-    if (!parent->pinned) {
+    if (!parent->inode.pinned) {
         return true;
     }
     inode->has_pinned = inode->pinned = 1;
@@ -54,8 +54,10 @@ Alluxd__Journal__NewInode *sync_inode_from(struct sync_run *run, const struct sy
     inode->name = arena_strdup(arena, name);
     inode->fingerprint = arena_strdup(arena, fingerprint);
     /* If the UFS has no owners, inherit them (alluxio...inherit.owner.and.group). */
-    inode->owner = arena_strdup(arena, status->owner[0] != '\0' ? status->owner : parent->owner);
-    inode->group = arena_strdup(arena, status->group[0] != '\0' ? status->group : parent->group);
+    inode->owner =
+        arena_strdup(arena, status->owner[0] != '\0' ? status->owner : parent->inode.owner);
+    inode->group =
+        arena_strdup(arena, status->group[0] != '\0' ? status->group : parent->inode.group);
     inode->has_directory = 1;
     inode->directory = status->type == UFS_DIRECTORY;
     inode->has_mode = 1;
@@ -92,6 +94,26 @@ void sync_number_inodes(struct sync_run *run, Alluxd__Journal__NewInode **inodes
 
 /* --- Comparing one inode --- */
 
+static enum ufs_type type_of(const struct sync_known *known)
+{
+    return known->inode->directory ? UFS_DIRECTORY : known->inode->link ? UFS_LINK : UFS_FILE;
+}
+
+/* Start a change of @known that sets its fingerprint. Returns NULL if out of memory. */
+static Alluxd__Journal__SetAttributes *set_of(struct sync_run *run, const struct sync_known *known,
+                                              const char *fingerprint)
+{
+    Alluxd__Journal__SetAttributes *set =
+        message_new(run->scratch, &alluxd__journal__set_attributes__descriptor);
+
+    if (set == NULL || (set->ids = arena_alloc(run->scratch, sizeof(*set->ids))) == NULL) {
+        return NULL;
+    }
+    set->ids[set->n_ids++] = known->inode->id;
+    set->fingerprint = arena_strdup(run->scratch, fingerprint);
+    return set->fingerprint == NULL ? NULL : set;
+}
+
 static Alluxd__Journal__Delete *delete_of(struct sync_run *run, const struct sync_known *known)
 {
     Alluxd__Journal__Delete *delete =
@@ -99,9 +121,9 @@ static Alluxd__Journal__Delete *delete_of(struct sync_run *run, const struct syn
 
     if (delete != NULL) {
         delete->has_id = delete->has_parent_id = delete->has_recursive = delete->has_unload = 1;
-        delete->id = known->id;
-        delete->parent_id = known->parent_id;
-        delete->name = arena_strdup(run->scratch, known->name);
+        delete->id = known->inode->id;
+        delete->parent_id = known->inode->parent_id;
+        delete->name = arena_strdup(run->scratch, known->inode->name);
         delete->recursive = delete->unload = 1;
     }
     return delete == NULL || delete->name == NULL ? NULL : delete;
@@ -132,11 +154,11 @@ static bool keep_attributes(struct sync_run *run, const struct sync_known *known
     const struct ufs_capabilities *can = ufs_capabilities(run->ufs);
 
     if (!can->owners) {
-        inode->owner = arena_strdup(run->scratch, known->owner);
-        inode->group = arena_strdup(run->scratch, known->group);
+        inode->owner = arena_strdup(run->scratch, known->inode->owner);
+        inode->group = arena_strdup(run->scratch, known->inode->group);
     }
     if (!can->modes) {
-        inode->mode = known->mode;
+        inode->mode = known->inode->mode;
     }
     return inode->owner != NULL && inode->group != NULL;
 }
@@ -146,7 +168,7 @@ static bool keep_attributes(struct sync_run *run, const struct sync_known *known
 static bool keep_origin(struct sync_run *run, const struct sync_known *known,
                         const struct ufs_status *status, Alluxd__Journal__NewInode *inode)
 {
-    if (known->type != UFS_FILE || status->length_bytes < known->length_bytes ||
+    if (type_of(known) != UFS_FILE || status->length_bytes < known->inode->length_bytes ||
         known->fingerprint == NULL || inode->fingerprint == NULL ||
         !fingerprint_same_file(known->fingerprint, inode->fingerprint)) {
         return true;
@@ -158,7 +180,7 @@ static bool keep_origin(struct sync_run *run, const struct sync_known *known,
         inode->opt_attrs->has_origin_id = 1;
         inode->opt_attrs->origin_id = known->opt_attrs != NULL && known->opt_attrs->has_origin_id
                                           ? known->opt_attrs->origin_id
-                                          : known->id;
+                                          : known->inode->id;
     }
     return inode->opt_attrs != NULL;
 }
@@ -175,25 +197,25 @@ static bool fill_replacement(struct sync_run *run, const struct sync_place *pare
     if (create == NULL || inodes == NULL || change->delete_ == NULL) {
         return false;
     }
-    inodes[0] = sync_inode_from(run, parent, known->name, status);
+    inodes[0] = sync_inode_from(run, parent, known->inode->name, status);
     if (inodes[0] == NULL) {
         return false;
     }
     sync_number_inodes(run, inodes, 1);
-    if (known->pinned) {
+    if (known->inode->pinned) {
         inodes[0]->has_pinned = inodes[0]->pinned = 1;
     }
-    if (known->opt_attrs != NULL && known->type == UFS_FILE && status->type == UFS_FILE) {
+    if (known->opt_attrs != NULL && type_of(known) == UFS_FILE && status->type == UFS_FILE) {
         inodes[0]->opt_attrs = opt_attrs_kept(run, known->opt_attrs);
     }
     if (!keep_origin(run, known, status, inodes[0])) {
         return false;
     }
-    if (known->type == status->type && !keep_attributes(run, known, inodes[0])) {
+    if (type_of(known) == status->type && !keep_attributes(run, known, inodes[0])) {
         return false;
     }
     create->has_parent_id = 1;
-    create->parent_id = known->parent_id;
+    create->parent_id = known->inode->parent_id;
     create->has_load = create->load = 1;
     create->n_inodes = 1;
     create->inodes = inodes;
@@ -205,18 +227,12 @@ static bool fill_metadata(struct sync_run *run, const struct sync_known *known,
                           const struct ufs_status *status, const char *fingerprint,
                           bool fingerprint_alone, Alluxd__Journal__UfsChange *change)
 {
-    Alluxd__Journal__SetAttributes *set =
-        message_new(run->scratch, &alluxd__journal__set_attributes__descriptor);
+    Alluxd__Journal__SetAttributes *set = set_of(run, known, fingerprint);
     const struct ufs_capabilities *can = ufs_capabilities(run->ufs);
-    uint64_t *ids = arena_alloc(run->scratch, sizeof(*ids));
 
-    if (set == NULL || ids == NULL) {
+    if (set == NULL) {
         return false;
     }
-    ids[0] = known->id;
-    set->n_ids = 1;
-    set->ids = ids;
-    set->fingerprint = arena_strdup(run->scratch, fingerprint);
     if (!fingerprint_alone && can->modes) {
         set->has_mode = 1;
         set->mode = status->mode;
@@ -226,13 +242,13 @@ static bool fill_metadata(struct sync_run *run, const struct sync_known *known,
         set->group = status->group[0] == '\0' ? NULL : arena_strdup(run->scratch, status->group);
     }
     change->set = set;
-    return set->fingerprint != NULL;
+    return true;
 }
 
 static bool is_cached(const struct sync_run *run, const struct sync_known *known)
 {
-    for (uint32_t i = 0; i < known->block_count; i++) {
-        uint64_t block_id = id_block(id_container(known->id), i);
+    for (uint32_t i = 0; i < known->inode->block_count; i++) {
+        uint64_t block_id = id_block(id_container(known->inode->id), i);
 
         if (block_master_presence(run->sync->master->blocks, block_id).replica_count == 0) {
             return false;
@@ -246,29 +262,24 @@ static bool is_cached(const struct sync_run *run, const struct sync_known *known
 static bool fill_hidden(struct sync_run *run, const struct sync_known *known,
                         Alluxd__Journal__UfsChange *change)
 {
-    bool directory = known->type == UFS_DIRECTORY;
+    bool directory = known->inode->directory;
 
-    if (!known->written || (directory && known->length_bytes > 0)) {
+    if (!known->inode->written || (directory && known->inode->length_bytes > 0)) {
         change->delete_ = delete_of(run, known);
         if (change->delete_ != NULL) {
             change->delete_->recursive = 0;
         }
         return change->delete_ != NULL;
     }
-    change->set = message_new(run->scratch, &alluxd__journal__set_attributes__descriptor);
-    uint64_t *ids = arena_alloc(run->scratch, sizeof(*ids));
-    if (change->set == NULL || ids == NULL) {
+    change->set = set_of(run, known, "");
+    if (change->set == NULL) {
         return false;
     }
-    ids[0] = known->id;
-    change->set->n_ids = 1;
-    change->set->ids = ids;
-    change->set->fingerprint = arena_strdup(run->scratch, "");
     change->set->has_persistence = 1;
     change->set->persistence = directory || is_cached(run, known)
                                    ? ALLUXD__JOURNAL__PERSISTENCE__TO_BE_PERSISTED
                                    : ALLUXD__JOURNAL__PERSISTENCE__LOST;
-    return change->set->fingerprint != NULL;
+    return true;
 }
 
 bool sync_is_visible(const Alluxd__Journal__UfsChange *change)
@@ -294,9 +305,9 @@ enum alx_code sync_note(struct sync_run *run, const char *path)
 /* Return true if @status matches an inode that only the namespace had. */
 static bool is_found(const struct sync_known *known, const struct ufs_status *status)
 {
-    return status != NULL && status->type == known->type &&
-           (known->type == UFS_DIRECTORY || (status->length_bytes == known->length_bytes &&
-                                             status->mtime_ns == known->modification_ns));
+    return status != NULL && status->type == type_of(known) &&
+           (known->inode->directory || (status->length_bytes == known->inode->length_bytes &&
+                                        status->mtime_ns == known->inode->modification_ns));
 }
 
 enum alx_code sync_difference(struct sync_run *run, const struct sync_place *parent,
@@ -312,7 +323,7 @@ enum alx_code sync_difference(struct sync_run *run, const struct sync_place *par
     if (change == NULL) {
         return sync_no_memory(run);
     }
-    if (known->unpersisted) {
+    if (known->inode->persistence != INODE_PERSISTED) { /* namespace-only directory, or lost file */
         if (!is_found(known, status)) {
             return ALX_OK;
         }
@@ -328,7 +339,7 @@ enum alx_code sync_difference(struct sync_run *run, const struct sync_place *par
     } else if (status == NULL) {
         change->delete_ = delete_of(run, known);
         filled = change->delete_ != NULL;
-    } else if (status->type != known->type) {
+    } else if (status->type != type_of(known)) {
         filled = fill_replacement(run, parent, known, status, change);
     } else {
         fingerprint_make(status, ufs_type_of_uri(parent->ufs_uri), fingerprint);
@@ -337,8 +348,8 @@ enum alx_code sync_difference(struct sync_run *run, const struct sync_place *par
         }
         bool unknown = known->fingerprint[0] == '\0';
         bool content =
-            known->type != UFS_DIRECTORY &&
-            (unknown ? known->length_bytes != status->length_bytes
+            !known->inode->directory &&
+            (unknown ? known->inode->length_bytes != status->length_bytes
                      : fingerprint_compare(known->fingerprint, fingerprint) == FINGERPRINT_CONTENT);
         /* Without an earlier fingerprint, this cluster wrote both the inode and the UFS file. */
         filled = content ? fill_replacement(run, parent, known, status, change)

@@ -24,9 +24,9 @@ static bool note_link(struct sync_listing *listing, const char *name)
     return link != NULL;
 }
 
-bool sync_listing_add(struct sync_listing *listing, const char *name,
-                      const struct ufs_status *status)
+bool sync_listing_add(void *context, const char *name, const struct ufs_status *status)
 {
+    struct sync_listing *listing = context;
     struct arena *arena = listing->arena;
     static _Atomic long long last_ms;
 
@@ -79,14 +79,9 @@ void sync_listing_sort(struct sync_listing *listing)
     }
 }
 
-static bool add_entry(void *context, const char *name, const struct ufs_status *status)
-{
-    return sync_listing_add(context, name, status);
-}
-
 void sync_list(struct sync_listing *listing, struct ufs *ufs, const char *path)
 {
-    if (ufs_list(ufs, path, add_entry, listing, &listing->error) == ALX_OK) {
+    if (ufs_list(ufs, path, sync_listing_add, listing, &listing->error) == ALX_OK) {
         alx_error_clear(&listing->error); /* left by an intermediate call */
     }
     sync_listing_sort(listing);

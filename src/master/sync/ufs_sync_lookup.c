@@ -19,31 +19,19 @@ static bool copy_place(struct sync_run *run, const struct namespace_lookup *foun
     struct arena *arena = run->arena;
 
     *out = (struct sync_place){
-        .id = inode->id,
-        .parent_id = inode->parent_id,
-        .length_bytes = inode->length_bytes,
-        .name = arena_strdup(arena, inode->name),
-        .owner = arena_strdup(arena, inode->owner),
-        .group = arena_strdup(arena, inode->group),
+        .inode = *inode,
         .fingerprint = inode->has_fingerprint ? namespace_fingerprint(inode, arena) : "",
         .opt_attrs = inode->has_opt_attrs ? namespace_opt_attrs(inode, arena) : NULL,
         .mount_id = found->mount.id,
         .mount_path = arena_strdup(arena, found->mount.path),
         .ufs_uri = arena_strdup(arena, found->mount.ufs_uri),
-        .mode = inode->mode,
-        .modification_ns = inode->modification_ns,
-        .block_count = inode->block_count,
-        .written = inode->written,
-        .persistence = inode->persistence,
-        .directory = inode->directory,
-        .link = inode->link,
-        .completed = inode->completed,
-        .pinned = inode->pinned,
-        .mount_point = inode->mount_point || inode->parent_id == 0,
-        .children_loaded = inode->children_loaded,
         .through_file = found->through_file,
     };
-    return out->name != NULL && out->owner != NULL && out->group != NULL &&
+    out->inode.name = arena_strdup(arena, inode->name);
+    out->inode.owner = arena_strdup(arena, inode->owner);
+    out->inode.group = arena_strdup(arena, inode->group);
+    out->inode.mount_point |= inode->parent_id == 0;
+    return out->inode.name != NULL && out->inode.owner != NULL && out->inode.group != NULL &&
            out->fingerprint != NULL && out->mount_path != NULL && out->ufs_uri != NULL &&
            (!inode->has_opt_attrs || out->opt_attrs != NULL);
 }

@@ -308,9 +308,10 @@ static bool is_to_be_listed(const struct sync_run *run, const struct sync_place 
 {
     const char *within = sync_within_mount(place, place->path);
 
-    return place->missing == NULL && place->directory && place->persistence == INODE_PERSISTED &&
-           place->mount_id == run->mount->mount_id && strcmp(within, "/") != 0 &&
-           (compare || !place->children_loaded || run->task->load == SYNC_LOAD_ALWAYS) &&
+    return place->missing == NULL && place->inode.directory &&
+           place->inode.persistence == INODE_PERSISTED && place->mount_id == run->mount->mount_id &&
+           strcmp(within, "/") != 0 &&
+           (compare || !place->inode.children_loaded || run->task->load == SYNC_LOAD_ALWAYS) &&
            !is_listed(run, within);
 }
 
@@ -354,7 +355,7 @@ static bool begin_job(struct sync_run *run, struct sync_level *level, bool compa
         return false;
     }
     for (; level->asked < job->end; level->asked++) {
-        if (!path_join(level->path, level->names.paths[level->asked], path)) {
+        if (!path_join(level->path, level->names.items[level->asked], path)) {
             continue;
         }
         if (sync_lookup(run, path, &place) != ALX_OK) {

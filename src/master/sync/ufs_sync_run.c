@@ -3,10 +3,8 @@
  * side: if this master changed the path in the UFS meanwhile, the result is discarded. */
 #include "master/sync/ufs_sync_run.h"
 
-#include <stdlib.h>
 #include <string.h>
 
-#include "common/base/array.h"
 #include "common/base/path.h"
 
 #define PAGE 256u /* inodes read per lock hold */
@@ -97,15 +95,12 @@ static enum alx_code collect_missing(struct sync_run *run, const char *path,
 static enum alx_code load_missing(struct sync_run *run, const char *path,
                                   const struct sync_place *deepest)
 {
-    Alluxd__Journal__Command command =
-        sync_command(run, ALLUXD__JOURNAL__COMMAND__CHANGE_CREATE_INODES);
-    Alluxd__Journal__CreateInodes create = ALLUXD__JOURNAL__CREATE_INODES__INIT;
     Alluxd__Journal__NewInode **inodes = NULL;
     struct sync_change change;
     size_t count = 0;
     enum alx_code code;
 
-    if (deepest->through_file || deepest->persistence != INODE_PERSISTED) {
+    if (deepest->through_file || deepest->inode.persistence != INODE_PERSISTED) {
         return ALX_OK;
     }
     arena_reset(run->scratch);
@@ -113,29 +108,21 @@ static enum alx_code load_missing(struct sync_run *run, const char *path,
     if (code != ALX_OK || count == 0) {
         return code;
     }
-    if (sync_check_settled(run, deepest, deepest->children_loaded) != ALX_OK) {
+    if (sync_check_settled(run, deepest, deepest->inode.children_loaded) != ALX_OK) {
         return run->err->code;
     }
-    sync_number_inodes(run, inodes, count);
-    create.has_parent_id = 1;
-    create.parent_id = deepest->id;
-    create.parent_path = (char *)deepest->path;
-    create.has_load = create.load = 1;
-    create.n_inodes = count;
-    create.inodes = inodes;
-    command.create_inodes = &create;
     sync_names_begin(run, deepest);
     ufs_guard_lock(run->sync->master->guard);
     bool unchanged = ufs_guard_unchanged(run->sync->master->guard, deepest->moment, path);
-    code = unchanged ? sync_change_begin(run, &change, &command)
+    code = unchanged ? sync_begin_load(run, &change, deepest, inodes, count, false)
                      : alx_fail(run->err, ALX_ABORTED, "%.200s changed while it was loaded", path);
     ufs_guard_unlock(run->sync->master->guard);
     if (code == ALX_OK) {
         code = sync_change_wait(run, &change);
     }
-    sync_names_end(run, deepest->id);
+    sync_names_end(run, deepest->inode.id);
     if (code == ALX_OK) {
-        sync_load_neighbours(run, deepest, deepest->length_bytes + 1);
+        sync_load_neighbours(run, deepest, deepest->inode.length_bytes + 1);
     }
     return code;
 }
@@ -144,19 +131,13 @@ static enum alx_code load_missing(struct sync_run *run, const char *path,
 static enum alx_code propose_if_unchanged(struct sync_run *run, const char *path, uint64_t moment,
                                           Alluxd__Journal__UfsChange **changes, size_t count)
 {
-    Alluxd__Journal__Command command =
-        sync_command(run, ALLUXD__JOURNAL__COMMAND__CHANGE_UPDATE_FROM_UFS);
-    Alluxd__Journal__UpdateFromUfs update = ALLUXD__JOURNAL__UPDATE_FROM_UFS__INIT;
     struct ufs_guard *guard = run->sync->master->guard;
     struct sync_change change;
     enum alx_code code;
 
-    update.n_changes = count;
-    update.changes = changes;
-    command.update_from_ufs = &update;
     ufs_guard_lock(guard);
     code = ufs_guard_unchanged(guard, moment, path)
-               ? sync_change_begin(run, &change, &command)
+               ? sync_begin_update(run, &change, changes, count)
                : alx_fail(run->err, ALX_ABORTED, "%.200s changed during the sync", path);
     ufs_guard_unlock(guard);
     return code == ALX_OK ? sync_change_wait(run, &change) : code;
@@ -164,27 +145,13 @@ static enum alx_code propose_if_unchanged(struct sync_run *run, const char *path
 
 static enum alx_code compare_one(struct sync_run *run, const struct sync_place *place)
 {
-    struct sync_known known = {.id = place->id,
-                               .parent_id = place->parent_id,
-                               .length_bytes = place->length_bytes,
-                               .name = place->name,
-                               .owner = place->owner,
-                               .group = place->group,
-                               .mode = place->mode,
-                               .fingerprint = place->fingerprint,
-                               .opt_attrs = place->opt_attrs,
-                               .modification_ns = place->modification_ns,
-                               .block_count = place->block_count,
-                               .written = place->written,
-                               .type = sync_type_of(place->directory, place->link),
-                               .pinned = place->pinned,
-                               .unpersisted = place->persistence != INODE_PERSISTED};
+    struct sync_known known = {
+        .inode = &place->inode, .fingerprint = place->fingerprint, .opt_attrs = place->opt_attrs};
     Alluxd__Journal__UfsChange *difference_found = NULL;
     struct ufs_status status;
     bool exists;
 
-    if (!sync_compares(place->persistence, place->directory) || !place->completed ||
-        place->mount_point) {
+    if (!sync_compares(&place->inode)) {
         return ALX_OK;
     }
     enum alx_code code = stat_in_ufs(run, place, place->path, &status, &exists);
@@ -203,12 +170,12 @@ static enum alx_code compare_one(struct sync_run *run, const struct sync_place *
         return run->err->code;
     }
     code = propose_if_unchanged(run, place->path, place->moment, &difference_found, 1);
-    return code == ALX_OK && place->directory && difference_found->delete_ != NULL
-               ? sync_note_gone(run, place->path, place->id)
+    return code == ALX_OK && place->inode.directory && difference_found->delete_ != NULL
+               ? sync_note_gone(run, place->path, place->inode.id)
                : code;
 }
 
-static enum alx_code settle_self(struct sync_run *run, const char *path, bool compare)
+enum alx_code sync_settle_self(struct sync_run *run, const char *path, bool compare)
 {
     struct sync_place place;
     enum alx_code code = sync_lookup(run, path, &place);
@@ -222,33 +189,7 @@ static enum alx_code settle_self(struct sync_run *run, const char *path, bool co
     return run->task->findings != NULL ? ALX_OK : load_missing(run, path, &place);
 }
 
-enum alx_code sync_load_path(struct sync_run *run, const char *path)
-{
-    return settle_self(run, path, false);
-}
-
 /* --- Directories deleted in the UFS --- */
-
-enum alx_code sync_paths_add(struct sync_paths *paths, const char *path, struct alx_error *err)
-{
-    char *copy = strdup(path);
-
-    if (copy == NULL || !ARRAY_RESERVE(paths->paths, paths->capacity, paths->count + 1)) {
-        free(copy);
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory to load metadata");
-    }
-    paths->paths[paths->count++] = copy;
-    return ALX_OK;
-}
-
-void sync_paths_clear(struct sync_paths *paths)
-{
-    while (paths->count > 0) {
-        free(paths->paths[--paths->count]);
-    }
-    free(paths->paths);
-    *paths = (struct sync_paths){0};
-}
 
 /* Drop a directory that the UFS no longer has, or mark it NOT_PERSISTED if it is not empty. */
 static enum alx_code drop_or_keep(struct sync_run *run, const char *path)
@@ -263,7 +204,7 @@ static enum alx_code drop_or_keep(struct sync_run *run, const char *path)
     bool exists;
     enum alx_code code = sync_lookup(run, path, &place);
 
-    if (code != ALX_OK || place.missing != NULL || place.persistence != INODE_PERSISTED) {
+    if (code != ALX_OK || place.missing != NULL || place.inode.persistence != INODE_PERSISTED) {
         return code;
     }
     if (!run->clearing) {
@@ -273,13 +214,13 @@ static enum alx_code drop_or_keep(struct sync_run *run, const char *path)
         }
     }
     drop.has_id = drop.has_parent_id = drop.has_unload = 1;
-    drop.id = place.id;
-    drop.parent_id = place.parent_id;
-    drop.name = (char *)(uintptr_t)place.name;
+    drop.id = place.inode.id;
+    drop.parent_id = place.inode.parent_id;
+    drop.name = (char *)(uintptr_t)place.inode.name;
     drop.unload = 1;
     dropped.delete_ = &drop;
     set.n_ids = 1;
-    set.ids = &place.id;
+    set.ids = &place.inode.id;
     set.has_persistence = 1;
     set.persistence = ALLUXD__JOURNAL__PERSISTENCE__NOT_PERSISTED;
     set.fingerprint = (char *)"";
@@ -312,30 +253,30 @@ static enum alx_code clear_children(struct sync_run *run, const char *path)
  * grow during the loops, with parents before children. */
 static enum alx_code clear_gone(struct sync_run *run)
 {
-    struct sync_paths *gone = &run->gone, *within = &run->gone_within;
+    struct text_list *gone = &run->gone, *within = &run->gone_within;
     enum alx_code code = ALX_OK;
 
     run->gone_moment = ufs_guard_now(run->sync->master->guard);
     for (size_t i = 0; code == ALX_OK && i < gone->count; i++) {
         arena_reset(run->arena);
-        code = clear_children(run, gone->paths[i]);
+        code = clear_children(run, gone->items[i]);
     }
     run->clearing = true;
     for (size_t i = 0; code == ALX_OK && i < within->count; i++) {
         arena_reset(run->arena);
-        code = sync_settle_children(run, within->paths[i], true);
+        code = sync_settle_children(run, within->items[i], true);
     }
     for (size_t i = within->count; code == ALX_OK && i > 0; i--) {
         arena_reset(run->arena);
-        code = drop_or_keep(run, within->paths[i - 1]);
+        code = drop_or_keep(run, within->items[i - 1]);
     }
     run->clearing = false;
     for (size_t i = gone->count; code == ALX_OK && i > 0; i--) {
         arena_reset(run->arena);
-        code = drop_or_keep(run, gone->paths[i - 1]);
+        code = drop_or_keep(run, gone->items[i - 1]);
     }
-    sync_paths_clear(gone);
-    sync_paths_clear(within);
+    text_list_deinit(gone);
+    text_list_deinit(within);
     return code;
 }
 
@@ -352,7 +293,7 @@ static enum alx_code run_once(struct sync_run *run)
     bool compare = task->interval_ms >= 0;
     struct path_note note = {.self_ms = run->start_ms};
     struct sync_place place;
-    enum alx_code code = settle_self(run, task->path, compare);
+    enum alx_code code = sync_settle_self(run, task->path, compare);
 
     if (code == ALX_OK) { /* the path itself may be a deleted directory */
         code = clear_gone(run);
@@ -422,8 +363,8 @@ enum alx_code sync_task_run(struct sync_task *task, struct alx_error *err)
                         task->path);
     }
     ufs_mount_unref(run.mount);
-    sync_paths_clear(&run.gone);
-    sync_paths_clear(&run.gone_within);
+    text_list_deinit(&run.gone);
+    text_list_deinit(&run.gone_within);
     arena_free(run.arena);
     arena_free(run.scratch);
     for (size_t i = 0; i < SYNC_PENDING_MAX; i++) {

@@ -11,6 +11,7 @@
 
 #include <semaphore.h>
 
+#include "common/base/array.h"
 #include "master/sync/ufs_sync_internal.h"
 
 struct sync_link {
@@ -18,19 +19,11 @@ struct sync_link {
     const char *name;
 };
 
-/* Paths, each malloc'd. */
-struct sync_paths {
-    char **paths;
-    size_t count, capacity;
-};
-enum alx_code sync_paths_add(struct sync_paths *paths, const char *path, struct alx_error *err);
-void sync_paths_clear(struct sync_paths *paths);
-
 /* One level of a tree walk: a directory and the names of its subdirectories. */
 struct sync_level {
     struct sync_level *above; /* the parent, whose @next is one past this directory */
     char *path;
-    struct sync_paths names;
+    struct text_list names;
     size_t next;  /* first name not yet visited */
     size_t asked; /* first name not yet prefetched */
 };
@@ -64,10 +57,10 @@ struct sync_run {
     struct sync_prefetch *prefetch; /* prefetched listings */
     /* Directories deleted in the UFS that could not be dropped at once, because they hold
      * unpersisted inodes or are too large. See clear_gone(). */
-    struct sync_paths gone;
+    struct text_list gone;
     /* The same, below a directory known to be gone. An object store may still list keys that a file
      * shadows. */
-    struct sync_paths gone_within;
+    struct text_list gone_within;
     uint64_t gone_moment; /* guard moment before the UFS was checked for them */
     bool clearing;        /* treat UFS directories as gone, without listing them */
     int64_t start_ms;
@@ -82,47 +75,31 @@ struct sync_run {
 
 /* A copy of a path's namespace state, for use without the lock. */
 struct sync_place {
-    uint64_t moment;     /* guard moment before the lookup; query the UFS only afterwards */
-    const char *path;    /* the requested path, or its deepest existing ancestor */
-    const char *missing; /* first missing component of the requested path, or NULL */
-    uint64_t id, parent_id, length_bytes;
-    const char *name, *owner, *group, *fingerprint;
+    uint64_t moment;         /* guard moment before the lookup; query the UFS only afterwards */
+    const char *path;        /* the requested path, or its deepest existing ancestor */
+    const char *missing;     /* first missing component of the requested path, or NULL */
+    struct inode_view inode; /* of its pointers, only name, owner and group are valid */
+    const char *fingerprint;
     const Alluxd__Journal__OptionalAttrs *opt_attrs;
     int64_t mount_id;
     const char *mount_path, *ufs_uri;
-    uint32_t mode;
-    uint8_t persistence;
-    int64_t modification_ns;
-    uint32_t block_count;
-    bool directory, link, completed, pinned, mount_point, children_loaded, mount_below,
-        through_file, written;
+    bool mount_below, through_file;
 };
 
 /* An inode to compare with the UFS. */
 struct sync_known {
-    uint64_t id, parent_id, length_bytes;
-    const char *name, *owner, *group, *fingerprint;
+    const struct inode_view *inode;
+    const char *fingerprint;
     const Alluxd__Journal__OptionalAttrs *opt_attrs;
-    enum ufs_type type;
-    uint32_t mode;
-    int64_t modification_ns;
-    uint32_t block_count;
-    bool pinned;
-    bool unpersisted; /* a namespace-only directory, or a lost file */
-    bool written;     /* written through this cluster */
 };
 
 /* Return true if a sync covers such an inode: a persisted one, a namespace-only directory (which
  * may have appeared in the UFS), or a lost file (which may have been restored there). */
-static inline bool sync_compares(uint8_t persistence, bool directory)
+static inline bool sync_compares(const struct inode_view *inode)
 {
-    return persistence == INODE_PERSISTED ||
-           persistence == (directory ? INODE_NOT_PERSISTED : INODE_LOST);
-}
-
-static inline enum ufs_type sync_type_of(bool directory, bool link)
-{
-    return directory ? UFS_DIRECTORY : link ? UFS_LINK : UFS_FILE;
+    return inode->completed && !inode->mount_point &&
+           (inode->persistence == INODE_PERSISTED ||
+            inode->persistence == (inode->directory ? INODE_NOT_PERSISTED : INODE_LOST));
 }
 
 enum alx_code sync_no_memory(struct sync_run *run);
@@ -141,13 +118,17 @@ enum alx_code sync_check_in_place(struct sync_run *run, const struct sync_place 
                                   uint64_t moment);
 const char *sync_within_mount(const struct sync_place *place, const char *path);
 
-Alluxd__Journal__Command sync_command(const struct sync_run *run,
-                                      Alluxd__Journal__Command__ChangeCase which);
 /* --- ufs_sync_change.c --- */
 
 /* Hand the command to the journal, with the guard locked; then wait, with it unlocked. */
 enum alx_code sync_change_begin(struct sync_run *run, struct sync_change *change,
                                 const Alluxd__Journal__Command *command);
+/* The same for loading @inodes below @directory. @loaded: mark it as fully loaded. */
+enum alx_code sync_begin_load(struct sync_run *run, struct sync_change *change,
+                              const struct sync_place *directory,
+                              Alluxd__Journal__NewInode **inodes, size_t count, bool loaded);
+enum alx_code sync_begin_update(struct sync_run *run, struct sync_change *change,
+                                Alluxd__Journal__UfsChange **changes, size_t count);
 enum alx_code sync_change_wait(struct sync_run *run, struct sync_change *change);
 /* Pipelined form for walks: take a slot, begin its change, then keep it. The command must be in the
  * scratch arena, which is swapped for another. A nonzero @directory_id requires sync_names_begin(),
@@ -205,9 +186,8 @@ struct sync_listing {
     struct alx_error error; /* of ufs_list() */
 };
 void sync_list(struct sync_listing *listing, struct ufs *ufs, const char *path);
-/* Add entries, then sort them. Returns false if the listing must stop. */
-bool sync_listing_add(struct sync_listing *listing, const char *name,
-                      const struct ufs_status *status);
+/* Add entries to the sync_listing @context, then sort them. False: the listing must stop. */
+bool sync_listing_add(void *context, const char *name, const struct ufs_status *status);
 void sync_listing_sort(struct sync_listing *listing);
 
 /* --- ufs_sync_prefetch.c --- */
@@ -230,8 +210,8 @@ enum alx_code sync_settle_below(struct sync_run *run, const char *path, bool com
 
 /* Run sync_settle_children(), then remove the directories that it found deleted. */
 enum alx_code sync_settle_directory(struct sync_run *run, const char *path, bool compare);
-/* Load what the namespace lacks of @path. */
-enum alx_code sync_load_path(struct sync_run *run, const char *path);
+/* Load what the namespace lacks of @path. With @compare, also sync it if it exists. */
+enum alx_code sync_settle_self(struct sync_run *run, const char *path, bool compare);
 
 /* --- ufs_sync_children.c --- */
 

@@ -11,7 +11,7 @@
 
 /* The names of the directories in @path. */
 static enum alx_code find_directories(struct sync_run *run, const char *path,
-                                      struct sync_paths *names)
+                                      struct text_list *names)
 {
     char after[LIMIT_NAME_BYTES + 1] = "";
     struct inode_view views[PAGE];
@@ -31,7 +31,8 @@ static enum alx_code find_directories(struct sync_run *run, const char *path,
             if (views[i].directory &&
                 (!views[i].mount_point || run->task->depth != SYNC_IN_MOUNT) &&
                 (!run->task->covered || views[i].length_bytes > 0)) {
-                code = code == ALX_OK ? sync_paths_add(names, views[i].name, run->err) : code;
+                code = code != ALX_OK || text_list_add(names, views[i].name) ? code
+                                                                             : sync_no_memory(run);
             }
         }
         if (count > 0 && !memory_read_missed(&read)) {
@@ -63,7 +64,7 @@ static void pop_level(struct sync_level **top)
     struct sync_level *level = *top;
 
     *top = level->above;
-    sync_paths_clear(&level->names);
+    text_list_deinit(&level->names);
     free(level->path);
     free(level);
 }
@@ -96,7 +97,7 @@ enum alx_code sync_settle_below(struct sync_run *run, const char *path, bool com
             pop_level(&top);
             continue;
         }
-        if (!path_join(top->path, top->names.paths[top->next++], at)) {
+        if (!path_join(top->path, top->names.items[top->next++], at)) {
             continue; /* the path is too long to be accessed */
         }
         code = atomic_load_explicit(&run->sync->stopping, memory_order_relaxed)

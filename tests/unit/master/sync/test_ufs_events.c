@@ -35,9 +35,9 @@ static void events_close_in_time_are_batched(void **state)
     batch = ufs_events_take(events, 150 + UFS_EVENTS_SETTLE_MS, BUSY_MAX_MS);
     assert_non_null(batch);
     assert_string_equal(batch->path, "/d");
-    assert_int_equal(batch->name_count, 2);
-    assert_string_equal(batch->names[0], "a");
-    assert_string_equal(batch->names[1], "b");
+    assert_int_equal(batch->names.count, 2);
+    assert_string_equal(batch->names.items[0], "a");
+    assert_string_equal(batch->names.items[1], "b");
     assert_false(batch->whole || batch->tree);
     ufs_event_batch_free(batch);
     assert_null(ufs_events_take(events, 100000, BUSY_MAX_MS));
@@ -54,7 +54,7 @@ static void a_constantly_changing_file_is_still_delivered(void **state)
         assert_true(ufs_events_add(events, "/d", "log", false, now_ms));
         batch = ufs_events_take(events, now_ms, BUSY_MAX_MS);
     }
-    assert_int_equal(batch->name_count, 1);
+    assert_int_equal(batch->names.count, 1);
     ufs_event_batch_free(batch);
 }
 
@@ -102,7 +102,7 @@ static void a_requeued_batch_merges_with_new_events(void **state)
     assert_null(
         ufs_events_take(events, 1000, BUSY_MAX_MS)); /* the caller's clock reading is older */
     batch = ufs_events_take(events, 2001, BUSY_MAX_MS);
-    assert_int_equal(batch->name_count, 2);
+    assert_int_equal(batch->names.count, 2);
     ufs_event_batch_free(batch);
     batch = ufs_events_take(events, 2001, BUSY_MAX_MS);
     assert_true(batch->tree);
