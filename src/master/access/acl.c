@@ -212,35 +212,24 @@ static enum alx_code fail_no_memory(struct alx_error *err)
                     ENTRIES_MAX);
 }
 
-static enum alx_code replace_entries(struct list *list, bool defaults,
-                                     Alluxio__Grpc__File__PAclEntry *const *entries, size_t count,
-                                     struct arena *arena, struct alx_error *err)
+static enum alx_code add_entries(struct list *list, bool defaults, bool replace, uint32_t mode,
+                                 Alluxio__Grpc__File__PAclEntry *const *entries, size_t count,
+                                 struct arena *arena, struct alx_error *err)
 {
     if (count_kind(defaults, entries, count) == 0) {
         return ALX_OK;
     }
-    list->count = 0;
-    if (!put_entries(list, defaults, entries, count, arena)) {
-        return fail_no_memory(err);
-    }
-    return has_base(list) ? ALX_OK
-                          : alx_fail(err, ALX_UNKNOWN,
-                                     "The ACL must have entries for the owning user, the owning "
-                                     "group and others");
-}
-
-static enum alx_code modify_entries(struct list *list, bool defaults, uint32_t mode,
-                                    Alluxio__Grpc__File__PAclEntry *const *entries, size_t count,
-                                    struct arena *arena, struct alx_error *err)
-{
-    if (count_kind(defaults, entries, count) == 0) {
-        return ALX_OK;
-    }
+    list->count = replace ? 0 : list->count;
     /* A new default ACL starts with the directory's base entries. */
-    if (list->count == 0 && !set_base(list, mode, arena)) {
+    if ((!replace && list->count == 0 && !set_base(list, mode, arena)) ||
+        !put_entries(list, defaults, entries, count, arena)) {
         return fail_no_memory(err);
     }
-    return put_entries(list, defaults, entries, count, arena) ? ALX_OK : fail_no_memory(err);
+    return !replace || has_base(list)
+               ? ALX_OK
+               : alx_fail(err, ALX_UNKNOWN,
+                          "The ACL must have entries for the owning user, the owning "
+                          "group and others");
 }
 
 static enum alx_code remove_entries(struct list *list, bool defaults,
@@ -277,9 +266,9 @@ static enum alx_code change_list(struct list *list, bool defaults, uint32_t mode
 {
     switch (action) {
     case ALLUXIO__GRPC__FILE__SET_ACL_ACTION__REPLACE:
-        return replace_entries(list, defaults, entries, count, arena, err);
+        return add_entries(list, defaults, true, mode, entries, count, arena, err);
     case ALLUXIO__GRPC__FILE__SET_ACL_ACTION__MODIFY:
-        return modify_entries(list, defaults, mode, entries, count, arena, err);
+        return add_entries(list, defaults, false, mode, entries, count, arena, err);
     case ALLUXIO__GRPC__FILE__SET_ACL_ACTION__REMOVE:
         return remove_entries(list, defaults, entries, count, err);
     case ALLUXIO__GRPC__FILE__SET_ACL_ACTION__REMOVE_ALL:

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/array.h"
 #include "common/base/list.h"
 #include "common/base/map.h"
 
@@ -166,32 +167,27 @@ static struct counted_list *list_new(const char *const *names, size_t count)
     return made;
 }
 
-/* Get the names of the groups in @ids, or their numbers. The caller frees the strings. */
-static size_t names_of(const gid_t *ids, int count, char *buffer, char **out_names)
+/* Add the names of the groups in @ids, or their numbers. Skips a group if out of memory. */
+static void add_names(const gid_t *ids, int count, char *buffer, struct text_list *names)
 {
-    size_t named = 0;
-
     for (int i = 0; i < count; i++) {
         struct group group, *found = NULL;
         char number[16];
 
         (void)snprintf(number, sizeof(number), "%u", (unsigned)ids[i]);
         (void)getgrgid_r(ids[i], &group, buffer, NAME_BUFFER_BYTES, &found);
-        out_names[named] = strdup(found != NULL ? found->gr_name : number);
-        named += out_names[named] != NULL;
+        (void)!text_list_add(names, found != NULL ? found->gr_name : number);
     }
-    return named;
 }
 
 static struct counted_list *system_groups(const char *user)
 {
-    char *names[GROUPS_OF_USER_MAX] = {0};
+    struct text_list names = {0};
     char *buffer = malloc(NAME_BUFFER_BYTES);
     gid_t ids[GROUPS_OF_USER_MAX];
     int count = GROUPS_OF_USER_MAX;
     struct passwd entry, *found = NULL;
     struct counted_list *made = NULL;
-    size_t named = 0;
 
     if (buffer == NULL) {
         return NULL;
@@ -202,12 +198,10 @@ static struct counted_list *system_groups(const char *user)
         if (getgrouplist(user, entry.pw_gid, ids, &count) < 0) {
             count = GROUPS_OF_USER_MAX;
         }
-        named = names_of(ids, count, buffer, names);
+        add_names(ids, count, buffer, &names);
     }
-    made = list_new((const char *const *)names, named);
-    for (size_t i = 0; i < named; i++) {
-        free(names[i]);
-    }
+    made = list_new((const char *const *)names.items, names.count);
+    text_list_deinit(&names);
     free(buffer);
     return made;
 }

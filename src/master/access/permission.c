@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "alluxio/file_system_master.pb-c.h"
+#include "common/base/format.h"
 #include "common/base/path.h"
 
 enum alx_code permission_init(struct permission *permission, const struct conf *conf,
@@ -97,31 +98,11 @@ const char *caller_group(const struct caller *caller)
 
 /* --- Extended ACLs --- */
 
-/* An inode's unpacked ACL entries. Few inodes have any, so they are allocated on the heap. */
-struct acl {
-    Alluxd__Journal__OptionalAttrs *opt_attrs;
-    Alluxd__Journal__AclEntry **entries;
-    size_t count;
-};
-
-static void acl_open(struct acl *acl, const struct inode_view *inode)
+static unsigned acl_mask(const Alluxd__Journal__OptionalAttrs *attrs)
 {
-    *acl = (struct acl){0};
-    if (inode->has_opt_attrs) {
-        acl->opt_attrs =
-            alluxd__journal__optional_attrs__unpack(NULL, inode->opt_attrs_bytes, inode->opt_attrs);
-    }
-    if (acl->opt_attrs != NULL) {
-        acl->entries = acl->opt_attrs->acl;
-        acl->count = acl->opt_attrs->n_acl;
-    }
-}
-
-static unsigned acl_mask(const struct acl *acl)
-{
-    for (size_t i = 0; i < acl->count; i++) {
-        if (acl->entries[i]->type == ALLUXIO__GRPC__FILE__PACL_ENTRY_TYPE__Mask) {
-            return acl->entries[i]->actions & 7;
+    for (size_t i = 0; i < attrs->n_acl; i++) {
+        if (attrs->acl[i]->type == ALLUXIO__GRPC__FILE__PACL_ENTRY_TYPE__Mask) {
+            return attrs->acl[i]->actions & 7;
         }
     }
     return 7;
@@ -134,16 +115,16 @@ static bool entry_is(const Alluxd__Journal__AclEntry *entry, uint32_t type, cons
 
 /* Evaluate an ACL as in POSIX.1e. A named user entry decides alone. Any matching group entry that
  * grants all of @wanted suffices. If groups match but none does, "other" is not consulted. */
-static unsigned acl_bits(const struct acl *acl, const struct caller *caller,
+static unsigned acl_bits(const Alluxd__Journal__OptionalAttrs *attrs, const struct caller *caller,
                          const struct inode_view *inode, unsigned wanted)
 {
-    unsigned mask = acl_mask(acl);
+    unsigned mask = acl_mask(attrs);
     bool matched = false;
 
-    for (size_t i = 0; i < acl->count; i++) {
-        if (entry_is(acl->entries[i], ALLUXIO__GRPC__FILE__PACL_ENTRY_TYPE__NamedUser,
+    for (size_t i = 0; i < attrs->n_acl; i++) {
+        if (entry_is(attrs->acl[i], ALLUXIO__GRPC__FILE__PACL_ENTRY_TYPE__NamedUser,
                      caller->user)) {
-            return acl->entries[i]->actions & mask & 7;
+            return attrs->acl[i]->actions & mask & 7;
         }
     }
     if (group_list_has(caller->groups, inode->group)) {
@@ -154,14 +135,14 @@ static unsigned acl_bits(const struct acl *acl, const struct caller *caller,
         }
         matched = true;
     }
-    for (size_t i = 0; i < acl->count; i++) {
+    for (size_t i = 0; i < attrs->n_acl; i++) {
         for (size_t j = 0; j < caller->groups->count; j++) {
-            if (!entry_is(acl->entries[i], ALLUXIO__GRPC__FILE__PACL_ENTRY_TYPE__NamedGroup,
+            if (!entry_is(attrs->acl[i], ALLUXIO__GRPC__FILE__PACL_ENTRY_TYPE__NamedGroup,
                           caller->groups->names[j])) {
                 continue;
             }
-            if ((acl->entries[i]->actions & mask & wanted) == wanted) {
-                return acl->entries[i]->actions & mask & 7;
+            if ((attrs->acl[i]->actions & mask & wanted) == wanted) {
+                return attrs->acl[i]->actions & mask & 7;
             }
             matched = true;
         }
@@ -172,20 +153,23 @@ static unsigned acl_bits(const struct acl *acl, const struct caller *caller,
 static unsigned bits_of(const struct caller *caller, const struct inode_view *inode,
                         unsigned wanted)
 {
+    Alluxd__Journal__OptionalAttrs *attrs = NULL;
     unsigned bits;
-    struct acl acl;
 
     if (strcmp(caller->user, inode->owner) == 0) {
         return (inode->mode >> 6) & 7;
     }
-    acl_open(&acl, inode);
-    if (acl.count > 0) {
-        bits = acl_bits(&acl, caller, inode, wanted);
+    if (inode->has_opt_attrs) { /* few inodes have any, so they are unpacked on the heap */
+        attrs =
+            alluxd__journal__optional_attrs__unpack(NULL, inode->opt_attrs_bytes, inode->opt_attrs);
+    }
+    if (attrs != NULL && attrs->n_acl > 0) {
+        bits = acl_bits(attrs, caller, inode, wanted);
     } else {
         bits = inode->mode >> (group_list_has(caller->groups, inode->group) ? 3 : 0) & 7;
     }
-    if (acl.opt_attrs != NULL) {
-        alluxd__journal__optional_attrs__free_unpacked(acl.opt_attrs, NULL);
+    if (attrs != NULL) {
+        alluxd__journal__optional_attrs__free_unpacked(attrs, NULL);
     }
     return bits;
 }
@@ -195,28 +179,18 @@ bool permission_has(const struct caller *caller, const struct inode_view *inode,
     return caller->superuser || (bits_of(caller, inode, bits) & bits) == bits;
 }
 
-static void bits_text(unsigned bits, char out[4])
-{
-    out[0] = bits & 4 ? 'r' : '-';
-    out[1] = bits & 2 ? 'w' : '-';
-    out[2] = bits & 1 ? 'x' : '-';
-    out[3] = '\0';
-}
-
 static enum alx_code fail_denied(const struct caller *caller, const struct inode_view *inode,
                                  unsigned bits, const char *path, struct alx_error *err)
 {
-    char access[4], mode[3][4];
+    char wanted[12], actual[12];
+    const char *access = format_mode(bits, false, wanted) + 7; /* the last three letters */
+    const char *mode = format_mode(inode->mode, false, actual) + 1;
 
-    bits_text(bits, access);
-    for (unsigned i = 0; i < 3; i++) {
-        bits_text(inode->mode >> (6 - 3 * i), mode[i]);
-    }
     return alx_fail(err, ALX_PERMISSION_DENIED,
                     "Permission denied: user=%s, access=%s, path=%.200s: failed at %.100s, inode "
-                    "owner=%s, inode group=%s, inode mode=%s%s%s",
+                    "owner=%s, inode group=%s, inode mode=%s",
                     caller->user, access, path, inode->name[0] == '\0' ? "/" : inode->name,
-                    inode->owner, inode->group, mode[0], mode[1], mode[2]);
+                    inode->owner, inode->group, mode);
 }
 
 enum alx_code permission_check(const struct caller *caller, const struct inode_view *inode,

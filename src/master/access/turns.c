@@ -57,10 +57,9 @@ void turns_free(struct turns *turns)
 
 static void drop_expired(struct turns *turns, uint64_t now_ms)
 {
-    for (struct list_node *at = turns->all.next, *next; at != &turns->all; at = next) {
+    list_for_each_safe (at, &turns->all) {
         struct turn *turn = container_of(at, struct turn, link);
 
-        next = at->next;
         if (now_ms >= turn->until_ms) {
             drop_turn(turns, turn);
         }

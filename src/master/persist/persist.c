@@ -15,7 +15,6 @@
 #include "common/base/log.h"
 #include "common/base/map.h"
 #include "common/metrics/metrics.h"
-#include "master/namespace/memory_read.h"
 #include "master/parts.h"
 #include "master/persist/persist_attempt.h"
 #include "master/persist/worker_channels.h"
@@ -231,12 +230,10 @@ static struct task *task_get(struct persist *persist, uint64_t file_id)
 
     if (task == NULL) {
         task = calloc(1, sizeof(*task));
-        if (task != NULL && !map_put(&persist->tasks, file_id, task)) {
+        if (task == NULL || !map_put(&persist->tasks, file_id, task)) {
             free(task);
             return NULL;
         }
-    }
-    if (task != NULL) {
         task->file_id = file_id;
     }
     return task;
@@ -278,7 +275,6 @@ static bool start_attempt(struct persist *persist, uint64_t file_id)
     }
     run->owner = persist;
     run->attempt.master = persist->master;
-    run->attempt.workers = persist->master->workers;
     run->attempt.file_id = file_id;
     run->attempt.done = attempt_done;
     enum alx_code code = persist_attempt_init(&run->attempt);
@@ -636,20 +632,6 @@ static size_t list_refused(struct persist *persist, struct refused *out)
     return count;
 }
 
-/* Check the namespace, because a task can outlast its file; see forget_gone(). */
-static bool still_waits(struct namespace *ns, uint64_t file_id)
-{
-    struct memory_read read = {0};
-    struct inode_view inode;
-    bool waits;
-
-    do {
-        memory_read_begin(&read, ns);
-        waits = namespace_get(ns, file_id, &inode) && inode.persistence == INODE_TO_BE_PERSISTED;
-    } while (memory_read_retry(&read));
-    return waits || read.unread;
-}
-
 void persist_visit_refusals(struct persist *persist, persist_refusal_fn visit, void *context)
 {
     struct refused *all = persist == NULL ? NULL : malloc(REASONS_MAX * sizeof(*all));
@@ -657,8 +639,9 @@ void persist_visit_refusals(struct persist *persist, persist_refusal_fn visit, v
     const struct refused *reported = NULL;
 
     for (size_t i = 0; i < count; i++) {
+        /* Check the namespace, because a task can outlast its file; see forget_gone(). */
         if ((reported != NULL && reported->mount_id == all[i].mount_id) ||
-            !still_waits(persist->master->ns, all[i].file_id)) {
+            !persist_may_be(persist->master, all[i].file_id, INODE_TO_BE_PERSISTED)) {
             continue;
         }
         pthread_mutex_lock(&persist->lock);

@@ -289,19 +289,17 @@ static enum alx_code check_whole(struct persist_attempt *attempt, struct ufs *uf
                : code;
 }
 
-/* Another leader may have persisted the file while this one was blocked on the UFS. */
-static bool is_persisted(const struct persist_attempt *attempt)
+bool persist_may_be(struct master *master, uint64_t file_id, enum inode_persistence persistence)
 {
     struct memory_read read = {0};
     struct inode_view file;
-    bool persisted;
+    bool is;
 
     do {
-        memory_read_begin(&read, attempt->master->ns);
-        persisted = namespace_get(attempt->master->ns, attempt->file_id, &file) &&
-                    file.persistence == INODE_PERSISTED;
+        memory_read_begin(&read, master->ns);
+        is = namespace_get(master->ns, file_id, &file) && file.persistence == persistence;
     } while (memory_read_retry(&read));
-    return persisted || read.unread;
+    return is || read.unread;
 }
 
 /* Publish the file or link at @ufs_path and return its fingerprint. */
@@ -352,9 +350,11 @@ static enum persist_outcome put_in_place(struct persist_attempt *attempt, struct
     code = journal_fingerprint(attempt, fingerprint, true);
     if (code == ALX_NOT_FOUND || code == ALX_ABORTED) {
         /* A namespace-only delete takes no path lock. Remove the UFS file, or the next sync would
-         * bring it back. Keep it if a newer version expects an older one there. */
-        if (!is_persisted(attempt) && !is_rewritten(attempt) &&
-            ufs_delete(ufs, ufs_path, UFS_FILE, &err) != ALX_OK && err.code != ALX_NOT_FOUND) {
+         * bring it back. Keep it if a newer version expects an older one there, or if another
+         * leader persisted the file while this one was blocked on the UFS. */
+        if (!persist_may_be(attempt->master, attempt->file_id, INODE_PERSISTED) &&
+            !is_rewritten(attempt) && ufs_delete(ufs, ufs_path, UFS_FILE, &err) != ALX_OK &&
+            err.code != ALX_NOT_FOUND) {
             LOG_WARN("event=persisted_orphan path=%s reason=\"%s\" action=keep_in_ufs",
                      log_text(attempt->places.file), log_text(err.message));
         }
@@ -631,10 +631,10 @@ static enum alx_code choose_worker(struct persist_attempt *attempt, unsigned ear
     const Alluxio__Grpc__WorkerNetAddress *worker =
         block_master_choose(attempt->master->blocks, &choice, attempt->arena);
 
-    return worker == NULL
-               ? alx_fail(&attempt->error, ALX_UNAVAILABLE,
-                          "data is missing: no live worker has some of its blocks")
-               : worker_channels_take(attempt->workers, worker, &attempt->worker, &attempt->error);
+    return worker == NULL ? alx_fail(&attempt->error, ALX_UNAVAILABLE,
+                                     "data is missing: no live worker has some of its blocks")
+                          : worker_channels_take(attempt->master->workers, worker, &attempt->worker,
+                                                 &attempt->error);
 }
 
 /* --- Lifecycle --- */
@@ -652,13 +652,13 @@ enum alx_code persist_attempt_init(struct persist_attempt *attempt)
 
 void persist_attempt_deinit(struct persist_attempt *attempt)
 {
-    worker_channels_release(attempt->workers, attempt->worker);
+    worker_channels_release(attempt->master->workers, attempt->worker);
     ufs_mount_unref(attempt->mount);
     arena_free(attempt->arena);
     pthread_mutex_destroy(&attempt->lock);
 }
 
-static enum alx_code prepare(struct persist_attempt *attempt, unsigned earlier_failures)
+enum alx_code persist_attempt_start(struct persist_attempt *attempt, unsigned earlier_failures)
 {
     enum alx_code code = ufs_mounts_get(attempt->master->mounts, attempt->mount_id, &attempt->mount,
                                         &attempt->error);
@@ -670,13 +670,6 @@ static enum alx_code prepare(struct persist_attempt *attempt, unsigned earlier_f
         code = alx_fail(&attempt->error, ALX_FAILED_PRECONDITION, "the mount of %s is read-only",
                         attempt->mount->uri);
     }
-    return code;
-}
-
-enum alx_code persist_attempt_start(struct persist_attempt *attempt, unsigned earlier_failures)
-{
-    enum alx_code code = prepare(attempt, earlier_failures);
-
     if (code == ALX_OK) {
         attempt->step = attempt->directory ? persist_as_directory : prepare_place;
         code = submit_step(attempt, run_step_job);

@@ -33,6 +33,7 @@
 #include "common/base/status.h"
 #include "common/rpc/client/client.h"
 #include "common/ufs/ufs.h"
+#include "master/metastore/inode.h"
 #include "master/persist/worker_channels.h"
 #include "master/ufs/ufs_guard.h"
 
@@ -68,7 +69,6 @@ struct persist_identity {
 struct persist_attempt {
     /* Set by the caller, the rest zero; borrowed until deinit. */
     struct master *master; /* its conf, namespace, journal, blocks, mounts and guard are used */
-    struct worker_channels *workers;
     uint64_t file_id;
     persist_attempt_fn done;
     /* Valid from init to deinit. */
@@ -119,5 +119,8 @@ ALX_MUST_USE enum alx_code persist_attempt_start(struct persist_attempt *attempt
 bool persist_attempt_is_wanted(struct master *master, const struct persist_identity *identity);
 /* Request cancellation. @done still runs. */
 void persist_attempt_cancel(struct persist_attempt *attempt);
+
+/* Return true if the file has the state @persistence, or cannot be read. */
+bool persist_may_be(struct master *master, uint64_t file_id, enum inode_persistence persistence);
 
 #endif

@@ -43,11 +43,6 @@ bool quorum_reaches(const struct quorum *quorum, const struct quorum_peer *peer)
             quorum->now_ms < peer->contact_ms + quorum->options.election_max_ms);
 }
 
-bool quorum_counts(const struct quorum *quorum, size_t at)
-{
-    return quorum->members.all[at].voter && quorum->peers[at].fresh == 0;
-}
-
 static bool is_voter(const struct quorum *quorum, uint64_t id)
 {
     int at = quorum_members_find(&quorum->members, id);
@@ -115,28 +110,33 @@ static void reset_election(struct quorum *quorum)
                           random_below(quorum, options->election_max_ms - options->election_min_ms);
 }
 
-static int newest_first(const void *a, const void *b)
+static int highest_first(const void *a, const void *b)
 {
     uint64_t left = *(const uint64_t *)a, right = *(const uint64_t *)b;
 
     return (left < right) - (left > right);
 }
 
+uint64_t quorum_majority_value(const struct quorum *quorum, uint64_t values[QUORUM_MEMBERS_MAX])
+{
+    for (size_t i = 0; i < quorum->members.count; i++) {
+        values[i] = quorum->members.all[i].voter && quorum->peers[i].fresh == 0 ? values[i] : 0;
+    }
+    qsort(values, quorum->members.count, sizeof(values[0]), highest_first);
+    return values[majority(quorum) - 1];
+}
+
 /* Return the latest send time that a majority has acknowledged, or 0. */
 static uint64_t majority_contact_ms(const struct quorum *quorum)
 {
     uint64_t contacts[QUORUM_MEMBERS_MAX] = {0};
-    size_t count = 0;
 
     for (size_t i = 0; i < quorum->members.count; i++) {
-        if (quorum_counts(quorum, i)) {
-            contacts[count++] = quorum_is_self(quorum, quorum->peers[i].id)
-                                    ? quorum->now_ms
-                                    : quorum->peers[i].contact_ms;
-        }
+        const struct quorum_peer *peer = &quorum->peers[i];
+
+        contacts[i] = quorum_is_self(quorum, peer->id) ? quorum->now_ms : peer->contact_ms;
     }
-    qsort(contacts, count, sizeof(contacts[0]), newest_first);
-    return majority(quorum) > count ? 0 : contacts[majority(quorum) - 1];
+    return quorum_majority_value(quorum, contacts);
 }
 
 static bool is_alone(const struct quorum *quorum)

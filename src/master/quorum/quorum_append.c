@@ -17,11 +17,6 @@
 
 /* ---------------------------------------------------------------- sending */
 
-static uint64_t first_log_index(const struct quorum *quorum)
-{
-    return quorum->log->first_index;
-}
-
 /* Collect the entries from peer->next_index that fit in one request. */
 static size_t gather_entries(const struct quorum *quorum, const struct quorum_peer *peer,
                              struct log_entry entries[REQUEST_ENTRIES])
@@ -55,7 +50,7 @@ static void send_append(struct quorum *quorum, struct quorum_peer *peer, bool wi
 
     if (with_entries) {
         /* Otherwise the previous term is unknown and could match wrongly. */
-        ALX_ASSERT(peer->next_index >= first_log_index(quorum));
+        ALX_ASSERT(peer->next_index >= quorum->log->first_index);
         request.previous_index = peer->next_index - 1;
         request.count = gather_entries(quorum, peer, entries);
         sent.first_index = peer->next_index;
@@ -83,7 +78,7 @@ static void replicate(struct quorum *quorum, struct quorum_peer *peer)
     if (quorum_is_self(quorum, peer->id)) {
         return;
     }
-    peer->wants_checkpoint |= peer->next_index < first_log_index(quorum);
+    peer->wants_checkpoint |= peer->next_index < quorum->log->first_index;
     if (peer->wants_checkpoint) {
         if (quorum->now_ms >= peer->offered_ms + OFFER_MS && peer->contact_ms != 0) {
             peer->offered_ms = quorum->now_ms;
@@ -155,30 +150,19 @@ static void commit_up_to(struct quorum *quorum, uint64_t commit_index)
     }
 }
 
-static int highest_first(const void *a, const void *b)
-{
-    uint64_t left = *(const uint64_t *)a, right = *(const uint64_t *)b;
-
-    return (left < right) - (left > right);
-}
-
 /* Commit the entries that a majority has on disk. */
 static void advance_commit(struct quorum *quorum)
 {
-    size_t majority = quorum_members_voters(&quorum->members) / 2 + 1;
-    uint64_t matches[QUORUM_MEMBERS_MAX] = {0};
-    size_t count = 0;
+    uint64_t matches[QUORUM_MEMBERS_MAX] = {0}, index;
 
     for (size_t i = 0; i < quorum->members.count; i++) {
-        if (quorum_counts(quorum, i)) {
-            matches[count++] = quorum_is_self(quorum, quorum->peers[i].id)
-                                   ? quorum->stored_index
-                                   : quorum->peers[i].match_index;
-        }
+        const struct quorum_peer *peer = &quorum->peers[i];
+
+        matches[i] = quorum_is_self(quorum, peer->id) ? quorum->stored_index : peer->match_index;
     }
-    qsort(matches, count, sizeof(matches[0]), highest_first);
-    if (count >= majority && journal_log_term(quorum->log, matches[majority - 1]) == quorum->term) {
-        commit_up_to(quorum, matches[majority - 1]);
+    index = quorum_majority_value(quorum, matches);
+    if (journal_log_term(quorum->log, index) == quorum->term) {
+        commit_up_to(quorum, index);
     }
 }
 
@@ -428,7 +412,7 @@ void quorum_on_append_reply(struct quorum *quorum, uint64_t from, const struct a
     if (reply->accepted && reply->index > peer->match_index) {
         peer->match_index = reply->index;
     }
-    peer->wants_checkpoint = peer->match_index + 1 < first_log_index(quorum) ||
+    peer->wants_checkpoint = peer->match_index + 1 < quorum->log->first_index ||
                              (peer->fresh != 0 && reply->settled == 0);
     if (!reply->accepted || peer->next_index <= peer->match_index) {
         peer->next_index = peer->match_index + 1;

@@ -7,8 +7,9 @@
 
 struct quorum_peer *quorum_peer_of(struct quorum *quorum, uint64_t id);
 bool quorum_is_self(const struct quorum *quorum, uint64_t id);
-/* Return true if member @at counts towards majorities. */
-bool quorum_counts(const struct quorum *quorum, size_t at);
+/* Return the highest value that a majority has reached, or 0. @values has one per member and is
+ * overwritten. Learners and fresh members do not count. */
+uint64_t quorum_majority_value(const struct quorum *quorum, uint64_t values[QUORUM_MEMBERS_MAX]);
 /* Become a follower in the higher @term. Returns false if the term could not be persisted. */
 bool quorum_adopt_term(struct quorum *quorum, uint64_t term);
 void quorum_follow(struct quorum *quorum, uint64_t leader_id);

@@ -223,9 +223,9 @@ static void replace_poll(struct watcher *watcher)
     }
 }
 
-static bool has_events(const struct watcher *watcher)
+static bool must_reply(const struct watchers *watchers, const struct watcher *watcher)
 {
-    return watcher->everything || !list_empty(&watcher->unsent);
+    return watcher->everything || !list_empty(&watcher->unsent) || watchers->stopping;
 }
 
 static void flush_events(struct watchers *watchers)
@@ -233,7 +233,7 @@ static void flush_events(struct watchers *watchers)
     list_for_each (at, &watchers->all) {
         struct watcher *watcher = container_of(at, struct watcher, link);
 
-        if (watcher->long_poll != NULL && has_events(watcher)) {
+        if (watcher->long_poll != NULL && must_reply(watchers, watcher)) {
             reply_to_poll(watchers, watcher);
         }
     }
@@ -331,7 +331,7 @@ static void accept_poll(struct watchers *watchers, struct watcher *watcher,
     } else {
         watcher->everything = true; /* the last reply may have been lost */
     }
-    if (has_events(watcher) || watchers->stopping) {
+    if (must_reply(watchers, watcher)) {
         reply_to_poll(watchers, watcher);
     }
 }
@@ -417,7 +417,7 @@ void watchers_tick(struct watchers *watchers, void (*gone)(void *context, uint64
         struct watcher *watcher = container_of(at, struct watcher, link);
 
         if (watcher->long_poll != NULL &&
-            (has_events(watcher) || now_ms >= watcher->polled_ms + WATCH_HOLD_MS)) {
+            (must_reply(watchers, watcher) || now_ms >= watcher->polled_ms + WATCH_HOLD_MS)) {
             reply_to_poll(watchers, watcher);
         }
         release_overdue(watchers, &watcher->sent, now_ms, &ready);
@@ -456,13 +456,7 @@ void watchers_stop(struct watchers *watchers)
 
     lock(watchers, &ready);
     watchers->stopping = true;
-    list_for_each (at, &watchers->all) {
-        struct watcher *watcher = container_of(at, struct watcher, link);
-
-        if (watcher->long_poll != NULL) {
-            reply_to_poll(watchers, watcher);
-        }
-    }
+    flush_events(watchers);
     unlock(watchers, &ready);
 }
 

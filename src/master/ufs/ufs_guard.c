@@ -8,16 +8,12 @@
 
 #define LOG_COUNT 65536u /* finished changes kept; a sync that outlasts them restarts */
 
-struct ended {
-    uint64_t moment; /* 0: free */
-    char *path;      /* owned; NULL: out of memory, so any path may have changed */
-};
-
 struct ufs_guard {
     pthread_mutex_t lock;
     struct list_node running, waiting;
-    uint64_t moment;             /* logical clock: counts finished paths */
-    struct ended log[LOG_COUNT]; /* pages are not resident until used */
+    uint64_t moment; /* logical clock: counts finished paths */
+    /* Owned paths by moment. NULL: out of memory, so any path may have changed. */
+    char *log[LOG_COUNT]; /* pages are not resident until used */
 };
 
 struct ufs_guard *ufs_guard_new(void)
@@ -38,7 +34,7 @@ void ufs_guard_free(struct ufs_guard *guard)
         return;
     }
     for (size_t i = 0; i < LOG_COUNT; i++) {
-        free(guard->log[i].path);
+        free(guard->log[i]);
     }
     pthread_mutex_destroy(&guard->lock);
     free(guard);
@@ -133,10 +129,10 @@ static void grant_waiters(struct ufs_guard *guard, bool only_given_up)
 
 static void log_end(struct ufs_guard *guard, const char *path)
 {
-    struct ended *entry = &guard->log[++guard->moment % LOG_COUNT];
+    char **entry = &guard->log[++guard->moment % LOG_COUNT];
 
-    free(entry->path);
-    *entry = (struct ended){.moment = guard->moment, .path = strdup(path)};
+    free(*entry);
+    *entry = strdup(path);
 }
 
 void ufs_guard_end(struct ufs_guard *guard, struct ufs_change *change)
@@ -214,7 +210,7 @@ static bool is_unchanged(const struct ufs_guard *guard, uint64_t moment, const c
         }
     }
     for (uint64_t at = moment + 1; at <= guard->moment; at++) {
-        const char *ended = guard->log[at % LOG_COUNT].path;
+        const char *ended = guard->log[at % LOG_COUNT];
 
         if (ended == NULL || affects(ended, path, below)) {
             return false;
@@ -281,7 +277,7 @@ bool ufs_guard_touched(const struct ufs_guard *guard, uint64_t moment,
         any |= change->other != NULL && touch_children(children, change->other);
     }
     for (uint64_t at = moment + 1; at <= guard->moment; at++) {
-        const char *ended = guard->log[at % LOG_COUNT].path;
+        const char *ended = guard->log[at % LOG_COUNT];
 
         any |= touch_children(children, ended == NULL ? "/" : ended);
     }

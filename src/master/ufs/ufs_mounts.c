@@ -45,7 +45,6 @@ struct entry {
 
 struct ufs_mounts {
     struct ufs_mounts_options options;
-    struct namespace *ns;
     pthread_mutex_t lock;
     struct map by_id;
     struct list_node retired; /* dropped, perhaps still used */
@@ -68,7 +67,6 @@ enum alx_code ufs_mounts_new(const struct ufs_mounts_options *options,
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory for the mounts");
     }
     mounts->options = *options;
-    mounts->ns = options->ns;
     pthread_mutex_init(&mounts->lock, NULL);
     list_init(&mounts->retired);
     pthread_mutex_init(&mounts->waits_lock, NULL);
@@ -182,10 +180,10 @@ static enum alx_code table_find(struct ufs_mounts *mounts, int64_t mount_id,
         *out_entry = entry;
         return ALX_OK;
     }
-    namespace_rdlock(mounts->ns);
-    bool found = namespace_mount(mounts->ns, mount_id, &view);
+    namespace_rdlock(mounts->options.ns);
+    bool found = namespace_mount(mounts->options.ns, mount_id, &view);
     entry = found ? entry_new(mounts, &view) : NULL;
-    namespace_rdunlock(mounts->ns);
+    namespace_rdunlock(mounts->options.ns);
     if (!found) {
         return alx_fail(err, ALX_NOT_FOUND, "no mount has the id %" PRId64, mount_id);
     }
@@ -249,9 +247,9 @@ void ufs_mounts_wait(struct ufs_mounts *mounts, struct ufs_wait *wait)
 {
     struct mount_view view;
 
-    namespace_rdlock(mounts->ns);
-    wait->mount_id = namespace_mount_of(mounts->ns, wait->path, &view, NULL) ? view.id : 0;
-    namespace_rdunlock(mounts->ns);
+    namespace_rdlock(mounts->options.ns);
+    wait->mount_id = namespace_mount_of(mounts->options.ns, wait->path, &view, NULL) ? view.id : 0;
+    namespace_rdunlock(mounts->options.ns);
     wait->given_up = false;
     pthread_mutex_lock(&mounts->waits_lock);
     wait->since_ms = now_ms();
@@ -418,9 +416,9 @@ static enum ufs_access access_of(struct ufs_mounts *mounts, const char *uri)
 {
     struct narrowest narrowest = {.uri = uri, .access = UFS_READ_WRITE};
 
-    namespace_rdlock(mounts->ns);
-    namespace_keys(mounts->ns, UFS_MODE_SPACE, restrict_access, &narrowest);
-    namespace_rdunlock(mounts->ns);
+    namespace_rdlock(mounts->options.ns);
+    namespace_keys(mounts->options.ns, UFS_MODE_SPACE, restrict_access, &narrowest);
+    namespace_rdunlock(mounts->options.ns);
     return narrowest.access;
 }
 
@@ -432,7 +430,7 @@ static enum ufs_access access_of(struct ufs_mounts *mounts, const char *uri)
 static bool has_persisted(const struct entry *entry)
 {
     char after[LIMIT_NAME_BYTES + 1] = "";
-    struct namespace *ns = entry->owner->ns;
+    struct namespace *ns = entry->owner->options.ns;
     struct inode_view views[PAGE];
     struct memory_read read = {0};
     struct mount_view mount;
@@ -566,10 +564,10 @@ bool ufs_mounts_any_under(struct ufs_mounts *mounts, const char *root_uri)
     struct mount_view view;
     bool found = false;
 
-    namespace_rdlock(mounts->ns);
-    for (size_t i = 0; !found && namespace_mount_at(mounts->ns, i, &view); i++) {
+    namespace_rdlock(mounts->options.ns);
+    for (size_t i = 0; !found && namespace_mount_at(mounts->options.ns, i, &view); i++) {
         found = lies_under(view.ufs_uri, root_uri);
     }
-    namespace_rdunlock(mounts->ns);
+    namespace_rdunlock(mounts->options.ns);
     return found;
 }
