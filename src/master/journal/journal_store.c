@@ -36,7 +36,7 @@ static void on_written(uv_work_t *work, int status)
     (void)status; /* never cancelled */
     store->writing = false;
     if (store->error.code == ALX_OK) {
-        journal->log_sequence = store->write.sequence;
+        journal->log_sequence = log_db_sequence(store->db);
         metric_record_ns(journal->metrics.flush, now_ns - store->began_ns);
     } else {
         metric_add(journal->metrics.flush_failures, 1);
@@ -119,6 +119,7 @@ bool journal_store_vote(struct journal *journal, uint64_t term, uint64_t voted_f
         journal_fail(journal, &error);
         return false;
     }
+    journal->log_sequence = log_db_sequence(journal->store.db);
     return true;
 }
 

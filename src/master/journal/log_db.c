@@ -38,7 +38,7 @@
 /* A new WAL starts after this many bytes. Small writes count as more, to bound the replay time. */
 #define WAL_BYTES (8u << 20)
 #define WRITE_BYTES_MIN 1024u
-#define OPEN_BYTES (1u << 20) /* free space needed to open for writing */
+#define OPEN_BYTES (1u << 20) /* free space needed to open for writing, besides the WALs */
 
 #define STATE_KEY "state"
 #define ENTRY_HEAD_BYTES 9u
@@ -269,7 +269,7 @@ static bool has_later_marker(const uint8_t *data, size_t bytes, const struct log
 
 /* Search a WAL for such a marker. Also sync it, since a killed master may not have. */
 static enum alx_code check_wal(const struct log_db *db, int folder, const char *name,
-                               const struct log_state *state, struct alx_error *err)
+                               struct log_state *state, struct alx_error *err)
 {
     uint8_t data[64 << 10];
     int fd = openat(folder, name, O_RDONLY | O_CLOEXEC);
@@ -279,8 +279,10 @@ static enum alx_code check_wal(const struct log_db *db, int folder, const char *
     for (uint64_t offset = 0; code == ALX_OK && bytes == sizeof(data);
          offset += sizeof(data) - MARKER_BYTES) {
         bytes = io_read(fd, data, sizeof(data), offset);
-        if (bytes > 0 && has_later_marker(data, (size_t)bytes, state)) {
-            code = fail_missing(db, state, err);
+        if (bytes > 0 && memcmp(data, data + 1, (size_t)bytes - 1) != 0) { /* not all zeros */
+            state->wal_bytes += (uint64_t)bytes;
+            code =
+                has_later_marker(data, (size_t)bytes, state) ? fail_missing(db, state, err) : code;
         }
     }
     if (bytes < 0) {
@@ -292,7 +294,7 @@ static enum alx_code check_wal(const struct log_db *db, int folder, const char *
     return code;
 }
 
-static enum alx_code check_wals(const struct log_db *db, const struct log_state *state,
+static enum alx_code check_wals(const struct log_db *db, struct log_state *state,
                                 struct alx_error *err)
 {
     DIR *directory = opendir(db->folder);
@@ -438,7 +440,7 @@ static void commit_batch(struct log_db *db, rocksdb_writebatch_t *batch)
     (void)check_rocks(db, text, "writing", &db->error);
 }
 
-static void commit_write(struct log_db *db, struct log_write *write)
+static void commit_write(struct log_db *db, const struct log_write *write)
 {
     rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
     struct log_state *state = &db->state;
@@ -464,7 +466,6 @@ static void commit_write(struct log_db *db, struct log_write *write)
         db->wal_bytes = WAL_BYTES; /* the next trim can then delete all entries up to here */
     }
     commit_batch(db, batch);
-    write->sequence = rocksdb_get_latest_sequence_number(db->rocks);
 }
 
 /* Release the mutex and return the result of the change. */
@@ -479,7 +480,7 @@ static enum alx_code end_change(struct log_db *db, struct alx_error *err)
     return code;
 }
 
-enum alx_code log_db_write(struct log_db *db, struct log_write *write, struct alx_error *err)
+enum alx_code log_db_write(struct log_db *db, const struct log_write *write, struct alx_error *err)
 {
     pthread_mutex_lock(&db->mutex);
     if (db->error.code == ALX_OK && db->wal_bytes >= WAL_BYTES) {
@@ -506,6 +507,11 @@ enum alx_code log_db_vote(struct log_db *db, uint64_t term, uint64_t voted_for,
     return end_change(db, err);
 }
 
+uint64_t log_db_sequence(const struct log_db *db)
+{
+    return rocksdb_get_latest_sequence_number(db->rocks);
+}
+
 void log_db_trim(struct log_db *db)
 {
     const uint64_t from = 0;
@@ -530,14 +536,14 @@ void log_db_trim(struct log_db *db)
 /* ---------------------------------------------------------------- opening and closing */
 
 /* Check that the disk accepts data. A failed attempt to open would leave files behind. */
-static enum alx_code probe_disk(const char *folder, struct alx_error *err)
+static enum alx_code probe_disk(const char *folder, uint64_t bytes, struct alx_error *err)
 {
     char path[PATH_MAX + 8];
     int fd, error;
 
     (void)snprintf(path, sizeof(path), "%s/probe", folder); /* fits */
     fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    error = fd < 0 ? errno : posix_fallocate(fd, 0, OPEN_BYTES);
+    error = fd < 0 ? errno : posix_fallocate(fd, 0, (off_t)bytes);
     if (fd >= 0) {
         (void)unlink(path); /* on failure, the next probe reuses it */
         (void)close(fd);
@@ -577,7 +583,8 @@ static enum alx_code open_db(const char *folder, const struct log_state *state, 
     db->folder = strcpy(db->folder_copy, folder);
     db->state = *state;
     (void)pthread_mutex_init(&db->mutex, NULL);
-    if (probe_disk(folder, &db->error) == ALX_OK && open_rocks(db, mode, &db->error) == ALX_OK) {
+    if (probe_disk(folder, OPEN_BYTES + state->wal_bytes, &db->error) == ALX_OK &&
+        open_rocks(db, mode, &db->error) == ALX_OK) {
         remove_partial_options(folder);
         log_db_trim(db);
         preallocate_wal(db);

@@ -23,8 +23,9 @@ struct log_state {
     struct manifest newest;
     struct manifest base; /* the log starts after it; may equal @newest */
     uint64_t last_index;
-    uint64_t sequence; /* grows with each write */
-    uint64_t nonce;    /* random; starts each marker (see log_db.c) */
+    uint64_t sequence;  /* grows with each write */
+    uint64_t wal_bytes; /* at most this much is flushed to tables by log_db_open() */
+    uint64_t nonce;     /* random; starts each marker (see log_db.c) */
 };
 
 /* Return true if the log reaches back to the previous checkpoint, or to its start if there is
@@ -60,14 +61,15 @@ struct log_write {
     /* A new checkpoint, or NULL. The log then starts after the previous checkpoint. */
     const struct manifest *manifest;
     bool replaces_log; /* the log is empty after @manifest; @count must be 0 */
-    uint64_t sequence; /* result: log_state.sequence after this write */
 };
 /* A failed change may or may not be on disk, and all later ones fail until the log is reopened.
  * RESOURCE_EXHAUSTED (posix ENOSPC): the disk is full. */
-ALX_MUST_USE enum alx_code log_db_write(struct log_db *db, struct log_write *write,
+ALX_MUST_USE enum alx_code log_db_write(struct log_db *db, const struct log_write *write,
                                         struct alx_error *err);
 ALX_MUST_USE enum alx_code log_db_vote(struct log_db *db, uint64_t term, uint64_t voted_for,
                                        struct alx_error *err);
+/* Return log_state.sequence as of the last durable change. Call only after one has succeeded. */
+uint64_t log_db_sequence(const struct log_db *db);
 
 /* Delete the files that hold only entries before the log's start. Does not hold up writes. */
 void log_db_trim(struct log_db *db);
