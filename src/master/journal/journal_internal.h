@@ -207,8 +207,9 @@ struct journal {
 
     /* Log storage. */
     struct store {
-        struct log_db *db; /* NULL: closed */
-        bool writing;      /* the pool owns @write, @entries and @error */
+        struct log_db *db;   /* NULL: closed */
+        bool writing;        /* the pool owns @write, @entries and @error */
+        bool written_inline; /* journal_store_finish() is due */
         uv_work_t work;
         struct log_write write;
         struct log_entry entries[WRITE_ENTRIES_MAX];
@@ -425,6 +426,8 @@ void journal_store_close(struct journal *journal);
 void journal_closed(struct journal *journal);
 /* Write the unwritten entries, unless a write is in flight. */
 void journal_store_pump(struct journal *journal);
+/* Complete a write that ran on the journal's thread, if there is one. Call on each doorbell. */
+void journal_store_finish(struct journal *journal);
 bool journal_store_vote(struct journal *journal, uint64_t term, uint64_t voted_for);
 bool journal_store_truncate(struct journal *journal, uint64_t index);
 /* Store a manifest with the next write (see struct log_write). The journal must be usable. @done

@@ -561,6 +561,7 @@ void journal_on_doorbell(uv_async_t *doorbell)
     journal->checkpoint_wanted_now |= journal->checkpoint_wanted;
     journal->checkpoint_wanted = false;
     pthread_mutex_unlock(&journal->mutex);
+    journal_store_finish(journal);
     if (journal->stopping) {
         return;
     }

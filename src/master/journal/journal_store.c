@@ -1,11 +1,13 @@
-/* Connects the journal's thread to the log on disk (log_db.h). One write at a time runs on libuv's
- * pool. It carries the unwritten entries, and with them a pending truncation or manifest. A vote is
- * written at once, since the quorum must not act before it is durable. After any failure, the
- * journal closes the log and loads it again. */
+/* Connects the journal's thread to the log on disk (log_db.h). One write runs at a time, usually
+ * on libuv's pool. It carries the unwritten entries, and with them a pending truncation or
+ * manifest. A vote is written at once, since the quorum must not act before it is durable. After
+ * any failure, the journal closes the log and loads it again. */
 #include <inttypes.h>
 
 #include "common/base/assert.h"
 #include "master/journal/journal_internal.h"
+
+#define INLINE_BYTES_MAX 1024u
 
 /* ---------------------------------------------------------------- writing */
 
@@ -17,7 +19,7 @@ static void end_manifest(struct journal *journal, const struct alx_error *error)
     done(journal, error);
 }
 
-/* Runs on libuv's pool. The entries stay valid: unwritten ones are not trimmed, and nothing is
+/* May run on libuv's pool. The entries stay valid: unwritten ones are not trimmed, and nothing is
  * truncated during a write. */
 static void run_write(uv_work_t *work)
 {
@@ -53,6 +55,25 @@ static void on_written(uv_work_t *work, int status)
     }
 }
 
+void journal_store_finish(struct journal *journal)
+{
+    if (journal->store.written_inline) {
+        journal->store.written_inline = false;
+        on_written(&journal->store.work, 0);
+    }
+}
+
+/* Return true if the journal's thread would only wait for this write: it has no other masters to
+ * answer and no earlier entry to apply. Writing by itself then saves two thread wakeups, a fifth
+ * of the latency of a change. */
+static bool writes_inline(const struct journal *journal, size_t bytes)
+{
+    const struct log_write *write = &journal->store.write;
+
+    return journal->peers == NULL && write->manifest == NULL && bytes <= INLINE_BYTES_MAX &&
+           atomic_load(&journal->applied_index) + 1 == write->first_index;
+}
+
 void journal_store_pump(struct journal *journal)
 {
     struct store *store = &journal->store;
@@ -76,9 +97,16 @@ void journal_store_pump(struct journal *journal)
         store->written_index++;
         bytes += entry->bytes;
     }
-    if (write->count > 0 || write->manifest != NULL) {
-        store->writing = true;
-        store->began_ns = journal_now_ns();
+    if (write->count == 0 && write->manifest == NULL) {
+        return;
+    }
+    store->writing = true;
+    store->began_ns = journal_now_ns();
+    if (writes_inline(journal, bytes)) {
+        run_write(&store->work);
+        store->written_inline = true; /* the caller may be applying an entry, so finish later */
+        (void)uv_async_send(&journal->doorbell);
+    } else {
         error = uv_queue_work(&journal->loop, &store->work, run_write, on_written);
         ALX_ASSERT(error == 0); /* it fails only without a callback */
     }
