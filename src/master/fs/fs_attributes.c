@@ -34,7 +34,7 @@ struct setting {
     bool recursive, to_ufs; /* to_ufs: sets owner, group, mode or times */
     bool owner_in_ufs;      /* fail if the UFS rejects the owner or group */
     bool went_below;        /* inodes below the named one were changed */
-    bool needs_superuser, needs_owner, needs_write;
+    bool needs_superuser, needs_owner;
     /* SetAcl. */
     bool acl;
     Alluxio__Grpc__File__SetAclAction action;
@@ -44,7 +44,6 @@ struct setting {
     Alluxio__Grpc__File__PAclEntry **file_entries;
     size_t file_entry_count;
     const char *ufs_uri;
-    bool kick;        /* something may be TO_BE_PERSISTED afterwards */
     uint64_t late_id; /* a file that was not yet in the UFS at lookup; 0: none */
 };
 
@@ -212,20 +211,16 @@ static void apply_late(struct fs_call *call)
         fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_ATTRIBUTES, NULL);
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
     struct setting now = {.ufs_uri = setting->ufs_uri};
-    struct target target = {.id = id, .path = call->path, .fingerprint = ""};
+    struct target target;
     char path[PATH_BUFFER_BYTES];
     struct inode_view inode;
     bool there;
 
     namespace_rdlock(call->master->ns);
     there = namespace_get(call->master->ns, id, &inode) &&
-            namespace_path(call->master->ns, id, path) && strcmp(path, call->path) == 0;
+            namespace_path(call->master->ns, id, path) && strcmp(path, call->path) == 0 &&
+            copy_target(call, &inode, call->path, &target);
     if (there) {
-        target.owner = arena_strdup(call->arena, inode.owner);
-        target.group = arena_strdup(call->arena, inode.group);
-        target.fingerprint =
-            inode.has_fingerprint ? namespace_fingerprint(&inode, call->arena) : "";
-        there = target.fingerprint != NULL;
         now.change.owner = setting->change.owner ? (char *)(uintptr_t)target.owner : NULL;
         now.change.group = setting->change.group ? (char *)(uintptr_t)target.group : NULL;
         now.change.has_modification_ms = setting->change.has_modification_ms;
@@ -283,9 +278,6 @@ static void attributes_set(struct fs_call *call)
             fs_lock_paths(call, call->path, NULL, apply_late_locked);
         }
         return;
-    }
-    if (setting->kick) {
-        persist_kick(call->master->persist);
     }
     if (setting->recursive || setting->went_below) {
         fs_when_all_acked(call, fs_reply_empty);
@@ -350,15 +342,11 @@ static enum alx_code read_page(struct fs_call *call, uint64_t directory_id, stru
 {
     struct setting *setting = call->state;
     struct namespace *ns = call->master->ns;
-    struct inode_view *views = malloc(PAGE * sizeof(*views));
+    struct inode_view views[PAGE];
     char directory[PATH_BUFFER_BYTES], path[PATH_BUFFER_BYTES];
     enum alx_code code = ALX_OK;
 
     page->count = 0;
-    page->more = false;
-    if (views == NULL) {
-        return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    }
     namespace_rdlock(ns);
     size_t count = namespace_path(ns, directory_id, directory)
                        ? namespace_next_children(ns, directory_id, page->after, views, PAGE)
@@ -377,7 +365,6 @@ static enum alx_code read_page(struct fs_call *call, uint64_t directory_id, stru
     }
     namespace_rdunlock(ns);
     page->more = count == PAGE;
-    free(views);
     return code;
 }
 
@@ -414,25 +401,21 @@ static enum alx_code change_page(struct fs_call *call, const struct page *page)
 static enum alx_code change_children(struct fs_call *call, uint64_t directory_id,
                                      struct id_stack *todo)
 {
-    struct page *page = calloc(1, sizeof(*page));
-    enum alx_code code = ALX_OK;
+    struct page page = {0};
+    enum alx_code code;
 
-    if (page == NULL) {
-        return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    }
     do {
         arena_reset(call->arena);
-        code = read_page(call, directory_id, page);
+        code = read_page(call, directory_id, &page);
         if (code == ALX_OK) {
-            code = change_page(call, page);
+            code = change_page(call, &page);
         }
-        for (size_t i = 0; i < page->count; i++) {
-            if (page->targets[i].directory) {
-                id_stack_push(todo, page->targets[i].id);
+        for (size_t i = 0; i < page.count; i++) {
+            if (page.targets[i].directory) {
+                id_stack_push(todo, page.targets[i].id);
             }
         }
-    } while (code == ALX_OK && page->more);
-    free(page);
+    } while (code == ALX_OK && page.more);
     return code;
 }
 
@@ -693,22 +676,6 @@ static enum alx_code parse_replication(struct fs_call *call, struct setting *set
     return ALX_OK;
 }
 
-/* Check that the new owner is in the new group. Queries the name service. */
-static enum alx_code check_membership(struct fs_call *call, const char *owner, const char *group)
-{
-    const struct group_list *groups = groups_lookup(call->master->groups, owner);
-
-    if (groups == NULL) {
-        return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    }
-    bool member = group_list_has(groups, group);
-    group_list_unref(groups);
-    return member
-               ? ALX_OK
-               : alx_fail_posix(&call->err, ALX_FAILED_PRECONDITION, EPERM,
-                                "Owner %.100s does not belong to the group %.100s", owner, group);
-}
-
 static enum alx_code parse_attributes(struct fs_call *call, struct setting *setting,
                                       const Alluxio__Grpc__File__SetAttributePOptions *options)
 {
@@ -761,15 +728,26 @@ static enum alx_code parse_attributes(struct fs_call *call, struct setting *sett
     return ALX_OK;
 }
 
+/* Check that the new owner is in the new group. Queries the name service. */
 static void check_owner_then_start(struct fs_call *call)
 {
     const struct setting *setting = call->state;
+    const char *owner = setting->change.owner, *group = setting->change.group;
+    const struct group_list *groups = groups_lookup(call->master->groups, owner);
 
-    if (check_membership(call, setting->change.owner, setting->change.group) != ALX_OK) {
-        fs_fail(call);
+    if (groups == NULL) {
+        fs_fail_with(call, ALX_RESOURCE_EXHAUSTED, "out of memory");
         return;
     }
-    setting_start(call);
+    bool member = group_list_has(groups, group);
+    group_list_unref(groups);
+    if (member) {
+        setting_start(call);
+    } else {
+        (void)alx_fail_posix(&call->err, ALX_FAILED_PRECONDITION, EPERM,
+                             "Owner %.100s does not belong to the group %.100s", owner, group);
+        fs_fail(call);
+    }
 }
 
 void fs_set_attribute(struct fs_call *call)

@@ -8,6 +8,8 @@
 #include "master/fs/fs_call.h"
 
 #include <pthread.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -203,17 +205,30 @@ void fs_fail(struct fs_call *call)
 
 void fs_finish(struct fs_call *call, enum alx_code code, const ProtobufCMessage *reply)
 {
-    if (code == ALX_OK) {
-        fs_reply(call, reply);
-    } else {
+    if (code != ALX_OK) {
         fs_fail(call);
+    } else if (reply == NULL) {
+        fs_reply_empty(call);
+    } else {
+        fs_reply(call, reply);
     }
+}
+
+void fs_fail_with(struct fs_call *call, enum alx_code code, const char *format, ...)
+{
+    char text[sizeof(call->err.message)];
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    (void)alx_fail(&call->err, code, "%s", text);
+    fs_fail(call);
 }
 
 void fs_fail_memory(struct fs_call *call)
 {
-    (void)alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "the master is out of memory for this call");
-    fs_fail(call);
+    fs_fail_with(call, ALX_RESOURCE_EXHAUSTED, "the master is out of memory for this call");
 }
 
 /* --- Start: request, caller, handler --- */
@@ -506,8 +521,7 @@ static void run_on_mount(struct pool_job *job)
     struct fs_call *call = container_of(job, struct fs_call, job);
 
     if (is_given_up(call)) {
-        (void)alx_fail(&call->err, ALX_CANCELLED, "the caller did not wait for the UFS");
-        fs_fail(call);
+        fs_fail_with(call, ALX_CANCELLED, "the caller did not wait for the UFS");
         return;
     }
     /* The UFS has no fencing, so recheck leadership: this master may have stalled meanwhile. */
@@ -564,8 +578,7 @@ void fs_change_begin(struct fs_call *call, const char *path)
 static void continue_locked(struct fs_call *call)
 {
     if (is_given_up(call)) {
-        (void)alx_fail(&call->err, ALX_CANCELLED, "the caller did not wait for the change");
-        fs_fail(call);
+        fs_fail_with(call, ALX_CANCELLED, "the caller did not wait for the change");
     } else {
         call->after_lock(call);
     }
@@ -682,9 +695,7 @@ void fs_restart(struct fs_call *call)
     reset_attempt(call);
     call->route_count = call->links_followed = 0; /* link targets may have changed */
     if (++call->attempts >= ATTEMPTS_MAX) {
-        (void)alx_fail(&call->err, ALX_UNAVAILABLE,
-                       "the path kept changing concurrently, try again");
-        fs_fail(call);
+        fs_fail_with(call, ALX_UNAVAILABLE, "the path kept changing concurrently, try again");
         return;
     }
     call->method->handle(call);
@@ -784,10 +795,8 @@ static pthread_key_t scratch_key;
 
 static void scratch_free(void *value)
 {
-    struct buf *buf = value;
-
-    buf_deinit(buf);
-    free(buf);
+    buf_deinit(value);
+    free(value);
 }
 
 static void scratch_make_key(void)

@@ -120,12 +120,15 @@ ALX_MUST_USE enum alx_code fs_act_for(struct fs_call *call, const char *user);
 /* --- Completion. Each of these consumes the call. --- */
 void fs_reply(struct fs_call *call, const ProtobufCMessage *reply);
 void fs_reply_bytes(struct fs_call *call, struct rpc_bytes packed);
-/* Reply with @reply if @code is OK, otherwise with call->err. */
+/* Reply with @reply (NULL: an empty message) if @code is OK, otherwise with call->err. */
 void fs_finish(struct fs_call *call, enum alx_code code, const ProtobufCMessage *reply);
 /* Reply with an empty message. */
 void fs_reply_empty(struct fs_call *call);
 /* Reply with call->err. */
 void fs_fail(struct fs_call *call);
+/* The same with a new error. */
+void fs_fail_with(struct fs_call *call, enum alx_code code, const char *format, ...)
+    ALX_PRINTF(3, 4);
 /* The same with "out of memory". */
 void fs_fail_memory(struct fs_call *call);
 /* Return true if the call's reads are still valid. Otherwise set call->err to UNAVAILABLE, since

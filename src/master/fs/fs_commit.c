@@ -116,10 +116,9 @@ void fs_locate_blocks(struct fs_call *call, struct fs_blocks blocks, fs_step_fn 
                                   .next = next};
     call->locating = locating;
     if (locating->count >= LIMIT_BLOCKS_PER_FILE) {
-        (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT,
-                       "%" PRIu64 " bytes in blocks of %" PRIu64 ": a file has less than %u blocks",
-                       length, blocks.block_bytes, LIMIT_BLOCKS_PER_FILE);
-        fs_fail(call);
+        fs_fail_with(call, ALX_INVALID_ARGUMENT,
+                     "%" PRIu64 " bytes in blocks of %" PRIu64 ": a file has less than %u blocks",
+                     length, blocks.block_bytes, LIMIT_BLOCKS_PER_FILE);
     } else if (locating->count > BLOCKS_AT_ONCE) {
         fs_run_in(call, call->master->lists, register_blocks);
     } else {
@@ -205,9 +204,8 @@ void fs_begin_commit(struct fs_call *call, const Alluxd__Posix__CommitFilePReque
     } else if (code != ALX_OK) {
         fs_fail(call);
     } else if (lookup.inode.completed) {
-        (void)alx_fail(&call->err, ALX_ALREADY_EXISTS, "File %.300s has already been completed.",
-                       call->path);
-        fs_fail(call);
+        fs_fail_with(call, ALX_ALREADY_EXISTS, "File %.300s has already been completed.",
+                     call->path);
     } else {
         fs_locate_blocks(call,
                          (struct fs_blocks){.commit = commit,

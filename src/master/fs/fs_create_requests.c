@@ -219,35 +219,29 @@ void fs_create_directory(struct fs_call *call)
 
 /* --- Clients with delegations --- */
 
-/* Build the path of @name in the directory. Returns false with call->err set. */
-static bool build_child_path(struct fs_call *call, int64_t directory_id, const char *name,
-                             char out[PATH_BUFFER_BYTES])
+/* Build the path of @name in the directory. */
+static enum alx_code build_child_path(struct fs_call *call, int64_t directory_id, const char *name,
+                                      char out[PATH_BUFFER_BYTES])
 {
     char parent[PATH_BUFFER_BYTES];
     enum alx_code code;
 
     if (name == NULL || name[0] == '\0' || strchr(name, '/') != NULL || strcmp(name, ".") == 0 ||
         strcmp(name, "..") == 0) {
-        (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT, "MakeFile: invalid name: \"%.200s\"",
-                       text_or_empty(name));
-        return false;
+        return alx_fail(&call->err, ALX_INVALID_ARGUMENT, "MakeFile: invalid name: \"%.200s\"",
+                        text_or_empty(name));
     }
     namespace_rdlock(call->master->ns);
     code = fs_path_of_id(call, (uint64_t)directory_id, parent);
     namespace_rdunlock(call->master->ns);
     if (code == ALX_NOT_FOUND) {
-        (void)alx_fail(&call->err, ALX_NOT_FOUND, "the directory of %.200s was removed meanwhile",
-                       name);
+        return alx_fail(&call->err, code, "the directory of %.200s was removed meanwhile", name);
     }
-    if (code != ALX_OK) {
-        return false;
+    if (code == ALX_OK && !path_join(parent, name, out)) {
+        return alx_fail_posix(&call->err, ALX_INVALID_ARGUMENT, ENAMETOOLONG,
+                              "the path of %.200s is too long", name);
     }
-    if (!path_join(parent, name, out)) {
-        (void)alx_fail_posix(&call->err, ALX_INVALID_ARGUMENT, ENAMETOOLONG,
-                             "the path of %.200s is too long", name);
-        return false;
-    }
-    return true;
+    return code;
 }
 
 static enum alx_code parse_made_file(struct fs_call *call, struct create *create)
@@ -280,7 +274,7 @@ void fs_make_file(struct fs_call *call)
     char path[PATH_BUFFER_BYTES];
     struct create *create;
 
-    if (!build_child_path(call, request->directory_id, request->name, path)) {
+    if (build_child_path(call, request->directory_id, request->name, path) != ALX_OK) {
         fs_fail(call);
         return;
     }

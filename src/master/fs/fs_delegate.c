@@ -76,20 +76,18 @@ void fs_delays_free(struct fs_delays *delays)
 void fs_restart_after(struct fs_call *call, uint32_t ms)
 {
     struct fs_delays *delays = call->master->delays;
-    bool refused = false;
+    bool queued;
 
     call->delay_until_ms = clock_mono_ms(call->master->clock) + ms;
     (void)pthread_mutex_lock(&delays->lock);
-    list_push_back(&delays->calls, &call->delay);
-    if (!delays->running) {
-        delays->running = pool_submit(call->master->names, &delays->job, &call->err) == ALX_OK;
-        refused = !delays->running;
-    }
-    if (refused) {
-        list_remove(&call->delay);
+    queued =
+        delays->running || pool_submit(call->master->names, &delays->job, &call->err) == ALX_OK;
+    if (queued) {
+        delays->running = true;
+        list_push_back(&delays->calls, &call->delay);
     }
     (void)pthread_mutex_unlock(&delays->lock);
-    if (refused) {
+    if (!queued) {
         fs_fail(call);
     }
 }

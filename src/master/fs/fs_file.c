@@ -150,9 +150,7 @@ static bool parse_complete(struct fs_call *call, struct complete *complete)
     }
     complete->written.common = options->commonoptions;
     if (options->asyncpersistoptions != NULL) {
-        complete->persist_wait_ms = options->asyncpersistoptions->has_persistencewaittime
-                                        ? options->asyncpersistoptions->persistencewaittime
-                                        : 0;
+        complete->persist_wait_ms = options->asyncpersistoptions->persistencewaittime;
     }
     return true;
 }
@@ -197,19 +195,17 @@ static bool resolve_written_path(struct fs_call *call)
     code = fs_path_of_id(call, file_id, path);
     repeated = code != ALX_OK && fs_done_before(call, request->options->commonoptions);
     namespace_rdunlock(call->master->ns);
+    if (code == ALX_OK) {
+        return fs_parse_path(call, path, &call->path);
+    }
     if (repeated) { /* a retry; the file was removed or replaced since */
         fs_reply_empty(call);
-        return false;
-    }
-    if (code == ALX_NOT_FOUND) {
+    } else if (code == ALX_NOT_FOUND) {
         fs_fail_not_written(call, file_id);
-        return false;
-    }
-    if (code != ALX_OK) {
+    } else {
         fs_fail(call);
-        return false;
     }
-    return fs_parse_path(call, path, &call->path);
+    return false;
 }
 
 void fs_complete_file(struct fs_call *call)
@@ -264,9 +260,7 @@ static void schedule(struct fs_call *call)
     Alluxd__Journal__Command command =
         fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_ATTRIBUTES, NULL);
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
-    int64_t wait_ms = request->options != NULL && request->options->has_persistencewaittime
-                          ? request->options->persistencewaittime
-                          : 0;
+    int64_t wait_ms = request->options != NULL ? request->options->persistencewaittime : 0;
 
     set.n_ids = 1;
     set.ids = &scheduling->id;
@@ -468,12 +462,8 @@ static void free_tree(struct fs_call *call)
         code = unpin(call, &freeing);
     }
     code = id_stack_close(&freeing.unpin, code, &call->err);
-    if (code != ALX_OK) {
-        fs_fail(call);
-        return;
-    }
-    fs_count(FS_FILES_FREED, freeing.check ? 0 : 1);
-    fs_reply_empty(call);
+    fs_count(FS_FILES_FREED, code == ALX_OK && !freeing.check);
+    fs_finish(call, code, NULL);
 }
 
 static void free_fresh(struct fs_call *call)

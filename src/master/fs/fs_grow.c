@@ -5,6 +5,7 @@
  * compares the bytes after the old end with its data, and writes only what is missing. */
 #include "master/fs/fs_rename_internal.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -168,4 +169,29 @@ void rename_find_grown(struct fs_call *call)
     change.name = (char *)path_name(call->path);
     command.delete_ = &change;
     fs_propose(call, &command, fs_reply_empty);
+}
+
+void fs_grow_file(struct fs_call *call)
+{
+    const Alluxd__Posix__GrowFilePRequest *request = call->request;
+    const struct fs_growth growth = {.old_bytes = (uint64_t)request->existing_length,
+                                     .data = request->data.data,
+                                     .length_bytes = request->data.len,
+                                     .mtime_ns =
+                                         request->has_modification_time_ms
+                                             ? times_from_ms(request->modification_time_ms, 0)
+                                             : UFS_TIME_UNCHANGED};
+
+    if (request->rename == NULL || request->rename->existing_id == 0 ||
+        request->rename->operation_id == NULL || !request->rename->grows ||
+        request->rename->existing_unfinished || request->existing_length < 0 ||
+        (uint64_t)request->existing_length > LIMIT_FILE_BYTES || request->data.len == 0 ||
+        request->data.len > LIMIT_APPEND_BYTES) {
+        fs_fail_with(call, ALX_INVALID_ARGUMENT,
+                     "GrowFile: %zu bytes behind %" PRId64 " of file %" PRId64, request->data.len,
+                     request->existing_length,
+                     request->rename == NULL ? 0 : request->rename->existing_id);
+        return;
+    }
+    rename_replace(call, request->rename, (struct rename_how){.growth = growth});
 }

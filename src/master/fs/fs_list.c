@@ -272,41 +272,26 @@ static void list_fresh(struct fs_call *call)
     submit_producer(stream);
 }
 
-/* Parse the path and the requested freshness. Returns false if the call has failed. */
-static bool parse_freshness(struct fs_call *call, const char *path,
-                            const Alluxio__Grpc__File__ListStatusPOptions *options,
-                            struct fs_freshness *out)
+void fs_list_fresh(struct fs_call *call, const char *path,
+                   const Alluxio__Grpc__File__ListStatusPOptions *options,
+                   void (*settled)(struct fs_call *call, const char *path), fs_step_fn next)
 {
-    bool recursive = options != NULL && options->recursive;
-
     if (!fs_parse_path(call, path, &call->path)) {
-        return false;
+        return;
     }
-    *out = fs_freshness_of(
-        call, recursive ? SYNC_RECURSIVE : SYNC_CHILDREN,
+    struct fs_freshness freshness = fs_freshness_of(
+        call, options != NULL && options->recursive ? SYNC_RECURSIVE : SYNC_CHILDREN,
         options == NULL ? NULL : options->commonoptions,
         options != NULL && options->has_loadmetadatatype ? &options->loadmetadatatype : NULL);
-    return true;
-}
 
-void fs_list_fresh(struct fs_call *call, const char *path,
-                   const Alluxio__Grpc__File__ListStatusPOptions *options, fs_step_fn next)
-{
-    struct fs_freshness freshness;
-
-    if (parse_freshness(call, path, options, &freshness)) {
-        fs_freshen(call, call->path, freshness, next);
-    }
+    freshness.settled = settled;
+    fs_freshen(call, call->path, freshness, next);
 }
 
 void fs_list_status(struct fs_call *call)
 {
     const Alluxio__Grpc__File__ListStatusPRequest *request = call->request;
     bool listed = request->options == NULL || !request->options->loadmetadataonly;
-    struct fs_freshness freshness;
 
-    if (parse_freshness(call, request->path, request->options, &freshness)) {
-        freshness.settled = listed ? list_settled : NULL;
-        fs_freshen(call, call->path, freshness, list_fresh);
-    }
+    fs_list_fresh(call, request->path, request->options, listed ? list_settled : NULL, list_fresh);
 }

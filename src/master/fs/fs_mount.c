@@ -592,11 +592,10 @@ static void unmount_if_persisted(struct fs_call *call)
 
     if (find_unpersisted(call->master, mounting->root_id, path)) {
         persist_kick(call->master->persist);
-        (void)alx_fail(
-            &call->err, ALX_UNAVAILABLE,
+        fs_fail_with(
+            call, ALX_UNAVAILABLE,
             "%.300s is not in its under file system yet, and would be lost: persist or remove it",
             path);
-        fs_fail(call);
         return;
     }
     unmount.has_mount_id = 1;
@@ -716,13 +715,11 @@ void fs_update_mount(struct fs_call *call)
     namespace_rdunlock(call->master->ns);
     if (code != ALX_OK) {
         fs_fail(call);
-        return;
-    }
-    if (mounting->left_out == NULL) {
+    } else if (mounting->left_out == NULL) {
         fs_fail_memory(call);
-        return;
+    } else {
+        fs_run_in(call, call->master->probes, update_waiting);
     }
-    fs_run_in(call, call->master->probes, update_waiting);
 }
 
 /* --- ReverseResolve, GetUfsInfo, UpdateUfsMode --- */
@@ -737,8 +734,7 @@ void fs_reverse_resolve(struct fs_call *call)
     unsigned found_count = 0;
 
     if (!normalize_uri(text_or_empty(request->ufsuri), uri, sizeof(uri))) {
-        (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT, "the URI is empty or too long");
-        fs_fail(call);
+        fs_fail_with(call, ALX_INVALID_ARGUMENT, "the URI is empty or too long");
         return;
     }
     namespace_rdlock(call->master->ns);
@@ -757,9 +753,8 @@ void fs_reverse_resolve(struct fs_call *call)
     }
     namespace_rdunlock(call->master->ns);
     if (found_count != 1) {
-        (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT, "%.300s is %s", uri,
-                       found_count == 0 ? "not mounted" : "mounted from several servers");
-        fs_fail(call);
+        fs_fail_with(call, ALX_INVALID_ARGUMENT, "%.300s is %s", uri,
+                     found_count == 0 ? "not mounted" : "mounted from several servers");
         return;
     }
     reply.alluxiopath = path;
@@ -837,9 +832,8 @@ void fs_update_ufs_mode(struct fs_call *call)
     }
     if (!normalize_uri(text_or_empty(request->ufspath), uri, sizeof(uri)) ||
         !ufs_mounts_any_under(call->master->mounts, uri)) {
-        (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT, "nothing is mounted from %.300s",
-                       text_or_empty(request->ufspath));
-        fs_fail(call);
+        fs_fail_with(call, ALX_INVALID_ARGUMENT, "nothing is mounted from %.300s",
+                     text_or_empty(request->ufspath));
         return;
     }
     if (request->options != NULL && request->options->has_ufsmode) {

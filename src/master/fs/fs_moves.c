@@ -403,34 +403,24 @@ static bool is_at(struct master *master, uint64_t id, uint64_t parent_id, const 
     return there;
 }
 
-/* Find out at which of the two paths a UFS with native rename has the file. */
-static enum alx_code locate_in_ufs(const struct ufs_mount *mount, struct ufs *ufs,
-                                   const struct unfinished *move, bool *out_moved,
-                                   char fingerprint[FINGERPRINT_BYTES], struct alx_error *err)
+/* Find out at which of the two paths a UFS with native rename has the file, and follow it. */
+static enum alx_code finish_rename(struct master *master, struct ufs *ufs, struct unfinished *move,
+                                   struct alx_error *err)
 {
+    char fingerprint[FINGERPRINT_BYTES];
     struct ufs_status status;
     enum alx_code code = ufs_stat(ufs, move->ufs_from, &status, err);
 
-    *out_moved = false;
-    if (code == ALX_NOT_FOUND) {
-        code = ufs_stat(ufs, move->ufs_to, &status, err);
-        if (code == ALX_OK) {
-            fingerprint_make(&status, ufs_type_of_uri(mount->uri), fingerprint);
-            *out_moved = is_moved(move, &status, fingerprint);
-        }
-    }
-    return code == ALX_NOT_FOUND ? ALX_OK : code; /* removed externally */
-}
-
-static enum alx_code finish_rename(struct master *master, const struct ufs_mount *mount,
-                                   struct ufs *ufs, struct unfinished *move, struct alx_error *err)
-{
-    char fingerprint[FINGERPRINT_BYTES];
-    bool moved;
-    enum alx_code code = locate_in_ufs(mount, ufs, move, &moved, fingerprint, err);
-
-    if (code != ALX_OK || !moved || move->moved) {
+    if (code != ALX_NOT_FOUND) {
         return code;
+    }
+    code = ufs_stat(ufs, move->ufs_to, &status, err);
+    if (code != ALX_OK) {
+        return code == ALX_NOT_FOUND ? ALX_OK : code; /* removed externally */
+    }
+    fingerprint_make(&status, ufs_type_of_uri(move->mount->uri), fingerprint);
+    if (!is_moved(move, &status, fingerprint) || move->moved) {
+        return ALX_OK;
     }
     code = move_inode(master, move, fingerprint, err);
     move->moved =
@@ -513,7 +503,7 @@ static enum alx_code finish_in_ufs(struct master *master, struct unfinished *mov
         return finish_hidden(master, ufs, move, err);
     }
     if (code == ALX_OK) {
-        code = ufs_capabilities(ufs)->renames ? finish_rename(master, move->mount, ufs, move, err)
+        code = ufs_capabilities(ufs)->renames ? finish_rename(master, ufs, move, err)
                                               : finish_copy(ufs, move, err);
     }
     if (code == ALX_OK && move->directory && !move->moved) { /* it was removed for the rename */
@@ -571,11 +561,8 @@ static void begin_attempt(struct fs_moves *moves, struct unfinished *move)
     move->job.run = run_attempt;
     if (move->mount_id != 0) {
         code = ufs_mounts_get(moves->master->mounts, move->mount_id, &move->mount, &err);
-        if (code == ALX_OK) {
-            code = pool_submit(move->mount->pool, &move->job, &err);
-            if (code == ALX_OK) {
-                return;
-            }
+        if (code == ALX_OK && (code = pool_submit(move->mount->pool, &move->job, &err)) == ALX_OK) {
+            return;
         }
     }
     end_attempt(move, code, &err);

@@ -16,15 +16,31 @@
 
 /* --- Access times: coarse, and written asynchronously --- */
 
-struct touch {
+struct forgotten {
     struct proposal proposal;
     uint8_t command[];
 };
 
-static void touched(struct proposal *proposal)
+static void free_forgotten(struct proposal *proposal)
 {
-    /* Ignore errors: the access time is merely stale then. */
-    free(container_of(proposal, struct touch, proposal));
+    free(container_of(proposal, struct forgotten, proposal));
+}
+
+void fs_propose_and_forget(struct master *master, const Alluxd__Journal__Command *command)
+{
+    size_t bytes = alluxd__journal__command__get_packed_size(command);
+    struct forgotten *change = malloc(sizeof(*change) + bytes);
+    struct alx_error ignored;
+
+    if (change == NULL) {
+        return;
+    }
+    alluxd__journal__command__pack(command, change->command);
+    change->proposal = (struct proposal){
+        .command = change->command, .command_bytes = bytes, .done = free_forgotten};
+    if (journal_propose(master->journal, &change->proposal, &ignored) != ALX_OK) {
+        free(change);
+    }
 }
 
 static void touch_access_time(struct master *master, uint64_t id)
@@ -32,24 +48,13 @@ static void touch_access_time(struct master *master, uint64_t id)
     Alluxd__Journal__Command command =
         journal_command(master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_ATTRIBUTES);
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
-    struct alx_error err;
 
     set.n_ids = 1;
     set.ids = &id;
     set.has_access_ms = set.has_was_read = set.was_read = 1;
     set.access_ms = command.wall_ms;
     command.set_attributes = &set;
-    size_t bytes = alluxd__journal__command__get_packed_size(&command);
-    struct touch *touch = malloc(sizeof(*touch) + bytes);
-    if (touch == NULL) {
-        return;
-    }
-    alluxd__journal__command__pack(&command, touch->command);
-    touch->proposal =
-        (struct proposal){.command = touch->command, .command_bytes = bytes, .done = touched};
-    if (journal_propose(master->journal, &touch->proposal, &err) != ALX_OK) {
-        free(touch);
-    }
+    fs_propose_and_forget(master, &command); /* on errors the access time is merely stale */
 }
 
 /* Return true if the caller opens the file for reading, as opposed to a stat(2). */
@@ -183,11 +188,7 @@ static void access_fresh(struct fs_call *call)
     namespace_rdlock(call->master->ns);
     enum alx_code code = fs_lookup_for(call, call->path, bits, &found);
     namespace_rdunlock(call->master->ns);
-    if (code != ALX_OK) {
-        fs_fail(call);
-        return;
-    }
-    fs_reply_empty(call);
+    fs_finish(call, code, NULL);
 }
 
 void fs_check_access(struct fs_call *call)
@@ -250,9 +251,7 @@ static void reply_info_by_id(struct fs_call *call)
     const Alluxio__Grpc__File__GetFileInfoPRequest *request = call->request;
 
     if (!fs_reply_file_info_of(call, (uint64_t)request->fileid)) {
-        (void)alx_fail(&call->err, ALX_NOT_FOUND, "fileId %" PRId64 " does not exist.",
-                       request->fileid);
-        fs_fail(call);
+        fs_fail_with(call, ALX_NOT_FOUND, "fileId %" PRId64 " does not exist.", request->fileid);
     }
 }
 
@@ -303,7 +302,7 @@ static enum alx_code find_named(struct fs_call *call, char path[PATH_BUFFER_BYTE
 }
 
 /* In a pool: the user's groups may have to be looked up. */
-static void info_for_user(struct fs_call *call)
+void fs_get_file_info_for(struct fs_call *call)
 {
     const Alluxd__Posix__GetFileInfoForPRequest *request = call->request;
     struct namespace_lookup found = {0};
@@ -322,20 +321,14 @@ static void info_for_user(struct fs_call *call)
     if (code == ALX_OK && strcmp(call->caller.user, found.inode.owner) != 0) {
         code = permission_check(&call->caller, &found.inode, request->bits, path, &call->err);
     }
+    struct namespace *ns = call->master->ns; /* the reply consumes the call */
     if (code == ALX_OK) {
-        struct namespace *ns = call->master->ns;
-
         fs_reply_file_info(call, &found.inode, &found.mount, path);
-        namespace_rdunlock(ns);
-        return;
     }
-    namespace_rdunlock(call->master->ns);
-    fs_fail(call);
-}
-
-void fs_get_file_info_for(struct fs_call *call)
-{
-    fs_run_in(call, call->master->names, info_for_user);
+    namespace_rdunlock(ns);
+    if (code != ALX_OK) {
+        fs_fail(call);
+    }
 }
 
 /* --- ListStatusPartial, ListDirectory --- */
@@ -360,10 +353,9 @@ static bool parse_start_after(struct fs_call *call, const char *start_after, con
         valid = valid && path_has_prefix(normal, listed);
     }
     if (!valid) {
-        (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT,
-                       "startAfter %.200s does not lie below the listed path %.200s", start_after,
-                       call->path);
-        fs_fail(call);
+        fs_fail_with(call, ALX_INVALID_ARGUMENT,
+                     "startAfter %.200s does not lie below the listed path %.200s", start_after,
+                     call->path);
         return false;
     }
     if (start_after[0] == '/') {
@@ -504,7 +496,7 @@ static void partial_begin(struct fs_call *call, const char *path, struct partial
 
     if (state != NULL) {
         *state = asked;
-        fs_list_fresh(call, path, asked.options == NULL ? NULL : asked.options->options,
+        fs_list_fresh(call, path, asked.options == NULL ? NULL : asked.options->options, NULL,
                       partial_fresh);
     }
 }
@@ -543,11 +535,8 @@ void fs_list_directory(struct fs_call *call)
         return;
     }
     /* Avoid ENOENT if entries may remain: programs treat it as the end of the directory. */
-    (void)(mounted && torn
-               ? alx_fail(&call->err, ALX_FAILED_PRECONDITION,
-                          "the directory was removed, or renamed in its under file system")
-           : mounted ? alx_fail(&call->err, ALX_NOT_FOUND, "the directory was removed")
-                     : alx_fail(&call->err, ALX_FAILED_PRECONDITION,
-                                "the UFS of the directory was unmounted"));
-    fs_fail(call);
+    fs_fail_with(call, mounted && !torn ? ALX_NOT_FOUND : ALX_FAILED_PRECONDITION, "%s",
+                 !mounted ? "the UFS of the directory was unmounted"
+                 : torn   ? "the directory was removed, or renamed in its under file system"
+                          : "the directory was removed");
 }

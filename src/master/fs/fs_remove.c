@@ -64,33 +64,6 @@ static void removed(struct fs_call *call)
     fs_reply_empty(call);
 }
 
-static Alluxd__Journal__Command delete_command(struct fs_call *call,
-                                               Alluxd__Journal__Delete *change)
-{
-    const struct removal *removal = call->state;
-    Alluxd__Journal__Command command =
-        fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_DELETE, removal->options->commonoptions);
-
-    change->has_id = change->has_parent_id = change->has_recursive = 1;
-    change->id = removal->id;
-    change->parent_id = removal->parent_id;
-    change->name = (char *)removal->name;
-    change->recursive = removal->options->recursive;
-    /* Abort if a persist finishes first, which would leave the file in the UFS. */
-    change->has_if_persistence = !removal->options->alluxioonly;
-    change->if_persistence = (Alluxd__Journal__Persistence)removal->persistence;
-    command.delete_ = change;
-    return command;
-}
-
-static void propose_delete(struct fs_call *call)
-{
-    Alluxd__Journal__Delete change = ALLUXD__JOURNAL__DELETE__INIT;
-    Alluxd__Journal__Command command = delete_command(call, &change);
-
-    fs_propose(call, &command, removed);
-}
-
 /* Recreate the UFS directory after the journal refused. A client may have added a name meanwhile,
  * which a sync would otherwise remove with the directory. */
 static void restore_directory(struct fs_call *call)
@@ -104,13 +77,30 @@ static void restore_directory(struct fs_call *call)
     }
 }
 
-/* Journal the deletion of a directory that is already deleted in the UFS. */
-static void propose_or_undo(struct fs_call *call)
+static bool is_in_ufs(const struct removal *removal)
 {
-    Alluxd__Journal__Delete change = ALLUXD__JOURNAL__DELETE__INIT;
-    Alluxd__Journal__Command command = delete_command(call, &change);
+    return removal->in_ufs && !removal->options->alluxioonly;
+}
 
-    if (fs_change(call, &command, restore_directory)) {
+static void propose_delete(struct fs_call *call)
+{
+    const struct removal *removal = call->state;
+    Alluxd__Journal__Command command =
+        fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_DELETE, removal->options->commonoptions);
+    Alluxd__Journal__Delete change = ALLUXD__JOURNAL__DELETE__INIT;
+
+    change.has_id = change.has_parent_id = change.has_recursive = 1;
+    change.id = removal->id;
+    change.parent_id = removal->parent_id;
+    change.name = (char *)removal->name;
+    change.recursive = removal->options->recursive;
+    /* Abort if a persist finishes first, which would leave the file in the UFS. */
+    change.has_if_persistence = !removal->options->alluxioonly;
+    change.if_persistence = (Alluxd__Journal__Persistence)removal->persistence;
+    command.delete_ = &change;
+    if (!removal->directory || !is_in_ufs(removal)) {
+        fs_propose(call, &command, removed);
+    } else if (fs_change(call, &command, restore_directory)) { /* already deleted in the UFS */
         fs_when_acked(call, removed);
     }
 }
@@ -248,16 +238,16 @@ static enum alx_code check_names(struct fs_call *call, const struct directory *d
  * deleted. */
 static enum alx_code check_known(struct fs_call *call, uint64_t directory_id, const char *path)
 {
-    struct list_node todo, now;
+    struct list_node todo;
     enum alx_code code;
 
     list_init(&todo);
-    list_init(&now);
     code = push_directory(call, &todo, path, directory_id);
     while (code == ALX_OK && !list_empty(&todo)) {
-        list_push_back(&now, list_pop_front(&todo));
-        code = check_names(call, container_of(now.next, struct directory, link), &todo);
-        pop_directory(&now);
+        struct directory *first = container_of(list_pop_front(&todo), struct directory, link);
+
+        code = check_names(call, first, &todo);
+        free(first);
     }
     free_directories(&todo);
     return code;
@@ -377,8 +367,6 @@ static void remove_from_ufs(struct fs_call *call)
     }
     if (code != ALX_OK) {
         fs_fail(call);
-    } else if (removal->directory) {
-        propose_or_undo(call);
     } else {
         propose_delete(call);
     }
@@ -424,19 +412,6 @@ static enum alx_code check_directory(struct fs_call *call, uint64_t id, struct i
         namespace_rdunlock(ns);
     } while (code == ALX_OK && count == PAGE);
     return code;
-}
-
-/* Deleting a tree takes WRITE and EXECUTE on each directory in it. */
-static enum alx_code check_subtree(struct fs_call *call, uint64_t id)
-{
-    struct id_stack todo = {0};
-    enum alx_code code = ALX_OK;
-
-    id_stack_push(&todo, id);
-    while (code == ALX_OK && id_stack_pop(&todo, &id)) {
-        code = check_directory(call, id, &todo);
-    }
-    return id_stack_close(&todo, code, &call->err);
 }
 
 /* Return true if a FUSE client is writing a new version of some file in the directory. Only that
@@ -585,11 +560,6 @@ static bool unmount_below(struct fs_call *call)
     return true;
 }
 
-static bool is_in_ufs(const struct removal *removal)
-{
-    return removal->in_ufs && !removal->options->alluxioonly;
-}
-
 /* Files always need the path lock: a new version may be replacing them in the UFS right now. */
 static bool needs_path_lock(const struct removal *removal)
 {
@@ -606,11 +576,19 @@ static void remove_checked(struct fs_call *call)
     }
 }
 
+/* Deleting a tree takes WRITE and EXECUTE on each directory in it. */
 static void check_then_remove(struct fs_call *call)
 {
-    struct removal *removal = call->state;
+    const struct removal *removal = call->state;
+    struct id_stack todo = {0};
+    enum alx_code code = ALX_OK;
+    uint64_t id;
 
-    if (check_subtree(call, removal->id) != ALX_OK) {
+    id_stack_push(&todo, removal->id);
+    while (code == ALX_OK && id_stack_pop(&todo, &id)) {
+        code = check_directory(call, id, &todo);
+    }
+    if (id_stack_close(&todo, code, &call->err) != ALX_OK) {
         fs_fail(call);
         return;
     }
@@ -707,16 +685,13 @@ static void unmount_then_remove(struct fs_call *call)
     namespace_rdunlock(call->master->ns);
     if (code != ALX_OK) {
         fs_fail(call);
+    } else if (!unmount_below(call)) {
         return;
-    }
-    if (!unmount_below(call)) {
-        return;
-    }
-    if (was_mount) { /* the unmount removed the mount point */
+    } else if (was_mount) { /* the unmount removed the mount point */
         fs_reply_empty(call);
-        return;
+    } else {
+        remove_fresh(call);
     }
-    remove_fresh(call);
 }
 
 static void freshen_then_remove(struct fs_call *call)

@@ -230,11 +230,7 @@ static void persist_then_reply(struct fs_call *call)
     enum alx_code code = fs_persist_below(call, renaming->id);
 
     persist_kick(call->master->persist);
-    if (code != ALX_OK) {
-        fs_fail(call);
-        return;
-    }
-    fs_reply_empty(call);
+    fs_finish(call, code, NULL);
 }
 
 static const Alluxio__Grpc__File__FsOpPId *operation_of(const struct renaming *renaming)
@@ -264,11 +260,10 @@ void rename_done(struct fs_call *call)
     }
     /* A rewrite has succeeded regardless: its old name was only temporary. */
     if (renaming->kept_because != NULL && renaming->how.existing_id == 0) {
-        (void)alx_fail(
-            &call->err, ALX_PERMISSION_DENIED,
+        fs_fail_with(
+            call, ALX_PERMISSION_DENIED,
             "%.100s was copied to %.100s, and is at both now: its UFS does not delete it: %s",
             call->path, renaming->to, renaming->kept_because);
-        fs_fail(call);
         return;
     }
     fs_reply_empty(call);
@@ -793,10 +788,9 @@ static void target_fresh(struct fs_call *call)
     } else if (renaming->nothing_to_do) {
         fs_reply_empty(call);
     } else if (in_ufs && renaming->how.commit != NULL) { /* the next leader could not recover it */
-        (void)alx_fail(&call->err, ALX_UNIMPLEMENTED,
-                       "%.300s is in the under file system: complete its new content first",
-                       renaming->to);
-        fs_fail(call);
+        fs_fail_with(call, ALX_UNIMPLEMENTED,
+                     "%.300s is in the under file system: complete its new content first",
+                     renaming->to);
     } else if (needs_lock && !call->changing) {
         fs_lock_paths(call, call->path, renaming->to, target_fresh);
     } else if (!begin_change(call, renaming)) {
@@ -865,8 +859,7 @@ void fs_rename(struct fs_call *call)
                  options == NULL ? NULL : options->commonoptions, how);
 }
 
-/* @how holds the options that are not in @request. */
-static void replace(struct fs_call *call, const Alluxd__Posix__RenameReplacePRequest *request,
+void rename_replace(struct fs_call *call, const Alluxd__Posix__RenameReplacePRequest *request,
                     struct rename_how how)
 {
     how.replace = true;
@@ -880,14 +873,14 @@ static void replace(struct fs_call *call, const Alluxd__Posix__RenameReplacePReq
 
 void fs_rename_replace(struct fs_call *call)
 {
-    replace(call, call->request, (struct rename_how){0});
+    rename_replace(call, call->request, (struct rename_how){0});
 }
 
 static void replace_by_committed(struct fs_call *call)
 {
     const Alluxd__Posix__CommitInPlacePRequest *request = call->request;
 
-    replace(call, request->rename, (struct rename_how){.commit = request->commit});
+    rename_replace(call, request->rename, (struct rename_how){.commit = request->commit});
 }
 
 void fs_commit_in_place(struct fs_call *call)
@@ -896,38 +889,11 @@ void fs_commit_in_place(struct fs_call *call)
 
     if (request->commit == NULL || request->rename == NULL || request->rename->existing_id == 0 ||
         request->rename->existing_id == request->commit->file_id) {
-        (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT,
-                       "CommitInPlace needs a file, and another one that it replaces");
-        fs_fail(call);
+        fs_fail_with(call, ALX_INVALID_ARGUMENT,
+                     "CommitInPlace needs a file, and another one that it replaces");
         return;
     }
     fs_begin_commit(
         call, request->commit, request->rename->operation_id,
         (struct fs_commit_steps){.next = replace_by_committed, .repeated = replace_by_committed});
-}
-
-void fs_grow_file(struct fs_call *call)
-{
-    const Alluxd__Posix__GrowFilePRequest *request = call->request;
-    const struct fs_growth growth = {.old_bytes = (uint64_t)request->existing_length,
-                                     .data = request->data.data,
-                                     .length_bytes = request->data.len,
-                                     .mtime_ns =
-                                         request->has_modification_time_ms
-                                             ? times_from_ms(request->modification_time_ms, 0)
-                                             : UFS_TIME_UNCHANGED};
-
-    if (request->rename == NULL || request->rename->existing_id == 0 ||
-        request->rename->operation_id == NULL || !request->rename->grows ||
-        request->rename->existing_unfinished || request->existing_length < 0 ||
-        (uint64_t)request->existing_length > LIMIT_FILE_BYTES || request->data.len == 0 ||
-        request->data.len > LIMIT_APPEND_BYTES) {
-        (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT,
-                       "GrowFile: %zu bytes behind %" PRId64 " of file %" PRId64, request->data.len,
-                       request->existing_length,
-                       request->rename == NULL ? 0 : request->rename->existing_id);
-        fs_fail(call);
-        return;
-    }
-    replace(call, request->rename, (struct rename_how){.growth = growth});
 }

@@ -5,34 +5,21 @@
 
 #define PAGE 256u
 
-/* Mark @ids TO_BE_PERSISTED. */
-static enum alx_code persist_page(struct fs_call *call, const uint64_t *ids, size_t count)
-{
-    Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
-
-    if (count == 0) {
-        return ALX_OK;
-    }
-    set.n_ids = count;
-    set.ids = (uint64_t *)ids;
-    set.has_persistence = 1;
-    set.persistence = ALLUXD__JOURNAL__PERSISTENCE__TO_BE_PERSISTED;
-    set.has_persist_after_ms = 1;
-    return master_set_attributes(call->master, &set, &call->err);
-}
-
 static enum alx_code persist_children(struct fs_call *call, uint64_t directory_id,
                                       struct id_stack *todo)
 {
+    Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
+    uint64_t ids[PAGE];
     char after[LIMIT_NAME_BYTES + 1] = "";
     struct inode_view views[PAGE];
     enum alx_code code = ALX_OK;
     size_t count;
 
+    set.ids = ids;
+    set.has_persistence = set.has_persist_after_ms = 1;
+    set.persistence = ALLUXD__JOURNAL__PERSISTENCE__TO_BE_PERSISTED;
     do {
-        uint64_t files[PAGE];
-        size_t file_count = 0;
-
+        set.n_ids = 0;
         namespace_rdlock(call->master->ns);
         count = namespace_next_children(call->master->ns, directory_id, after, views, PAGE);
         for (size_t i = 0; i < count; i++) {
@@ -41,11 +28,11 @@ static enum alx_code persist_children(struct fs_call *call, uint64_t directory_i
             }
             if ((views[i].directory || views[i].completed) &&
                 views[i].persistence == INODE_NOT_PERSISTED) {
-                files[file_count++] = views[i].id;
+                ids[set.n_ids++] = views[i].id;
             }
         }
         namespace_rdunlock(call->master->ns);
-        code = persist_page(call, files, file_count);
+        code = set.n_ids == 0 ? ALX_OK : master_set_attributes(call->master, &set, &call->err);
     } while (code == ALX_OK && count == PAGE);
     return code;
 }

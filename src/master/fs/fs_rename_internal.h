@@ -56,6 +56,9 @@ struct renaming {
     const char *kept_because; /* why the UFS refused to delete the originals, or NULL */
 };
 
+/* Start a rename with replacement. @how holds the options that are not in @request. */
+void rename_replace(struct fs_call *call, const Alluxd__Posix__RenameReplacePRequest *request,
+                    struct rename_how how);
 Alluxd__Journal__Command rename_command(struct fs_call *call, Alluxd__Journal__Rename *change);
 /* Reply after the journal has made the change. */
 void rename_done(struct fs_call *call);

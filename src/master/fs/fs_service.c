@@ -74,11 +74,16 @@ static void get_pinned_file_ids(struct fs_call *call)
 /* --- FindPersisted --- */
 
 /* Runs in a pool, since the namespace may be on disk. */
-static void find_persisted_now(struct fs_call *call)
+static void find_persisted(struct fs_call *call)
 {
     const Alluxd__Posix__FindPersistedPRequest *request = call->request;
     Alluxd__Posix__FindPersistedPResponse reply = ALLUXD__POSIX__FIND_PERSISTED_PRESPONSE__INIT;
 
+    if (request->has_drain) {
+        fs_finish(call, unpersisted_drain(call->master, request, call->arena, &reply, &call->err),
+                  &reply.base);
+        return;
+    }
     reply.file_ids = arena_alloc(call->arena, (request->n_file_ids + 1) * sizeof(int64_t));
     if (reply.file_ids == NULL) {
         fs_fail_memory(call);
@@ -93,21 +98,6 @@ static void find_persisted_now(struct fs_call *call)
         }
     }
     fs_reply(call, &reply.base);
-}
-
-static void drain_now(struct fs_call *call)
-{
-    Alluxd__Posix__FindPersistedPResponse reply = ALLUXD__POSIX__FIND_PERSISTED_PRESPONSE__INIT;
-
-    fs_finish(call, unpersisted_drain(call->master, call->request, call->arena, &reply, &call->err),
-              &reply.base);
-}
-
-static void find_persisted(struct fs_call *call)
-{
-    const Alluxd__Posix__FindPersistedPRequest *request = call->request;
-
-    fs_run_in(call, call->master->names, request->has_drain ? drain_now : find_persisted_now);
 }
 
 /* --- GetStorageProblems --- */
@@ -235,9 +225,10 @@ static const struct rpc_method methods[] = {
            "mkdir")},
     {POSIX("MakeLink", make_link_prequest, fs_make_link, FS_CREATE_FILE_OPS, "createSymlink")},
     {POSIX_PATH("GetFileInfoFor"), RPC_CALLER_SERVER,
-     FS_UNARY(alluxd__posix__get_file_info_for_prequest, fs_get_file_info_for)},
+     FS_UNARY(alluxd__posix__get_file_info_for_prequest, fs_run_blocking,
+              .blocking = fs_get_file_info_for)},
     {POSIX_PATH("FindPersisted"), RPC_CALLER_SERVER,
-     FS_UNARY(alluxd__posix__find_persisted_prequest, find_persisted)},
+     FS_UNARY(alluxd__posix__find_persisted_prequest, fs_run_blocking, .blocking = find_persisted)},
     {POSIX("GetStorageProblems", get_storage_problems_prequest, fs_run_blocking,
            .blocking = get_storage_problems_now)},
     {POSIX("GetWriter", get_writer_prequest, fs_get_writer)},

@@ -23,7 +23,9 @@ void fs_take_turn(struct fs_call *call);
 void fs_claim_file(struct fs_call *call);
 void fs_restore_file(struct fs_call *call);
 void fs_get_file_info(struct fs_call *call);
-void fs_get_file_info_for(struct fs_call *call);
+void fs_get_file_info_for(struct fs_call *call); /* blocks */
+/* Propose a change that may be lost: neither wait for it nor report errors. */
+void fs_propose_and_forget(struct master *master, const Alluxd__Journal__Command *command);
 /* fs_datasets.c: add the datasets to the reply for workers. Returns false when memory runs out. */
 bool fs_add_datasets(struct fs_call *call, Alluxio__Grpc__File__GetPinnedFileIdsPResponse *reply);
 /* Return true if the caller owns @job or is a superuser. Others must not see its failures. */
@@ -38,9 +40,11 @@ struct lister;
 struct lister_options;
 ALX_MUST_USE enum alx_code fs_new_lister(struct fs_call *call, struct lister_options *options,
                                          struct lister **out_lister);
-/* Sync the listing of @path as @options (may be NULL) request, then continue with @next. */
+/* Sync the listing of @path as @options (may be NULL) request, then continue with @next.
+ * @settled is that of struct fs_freshness. */
 void fs_list_fresh(struct fs_call *call, const char *path,
-                   const Alluxio__Grpc__File__ListStatusPOptions *options, fs_step_fn next);
+                   const Alluxio__Grpc__File__ListStatusPOptions *options,
+                   void (*settled)(struct fs_call *call, const char *path), fs_step_fn next);
 void fs_list_on_message(void *service, struct rpc_call *rpc, struct rpc_bytes message);
 void fs_list_on_half_close(void *service, struct rpc_call *rpc);
 void fs_list_resume(void *service, struct rpc_call *rpc);
@@ -100,7 +104,7 @@ void fs_complete_written(struct fs_call *call);
 void fs_fail_not_written(struct fs_call *call, uint64_t file_id);
 /* fs_remove.c */
 void fs_remove(struct fs_call *call);
-/* fs_rename.c */
+/* fs_rename.c, fs_grow.c */
 void fs_rename(struct fs_call *call);
 void fs_rename_replace(struct fs_call *call);
 void fs_grow_file(struct fs_call *call);

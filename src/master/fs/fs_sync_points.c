@@ -57,17 +57,15 @@ static enum alx_code check_start(struct fs_call *call)
 static enum alx_code check_stop(struct fs_call *call)
 {
     struct namespace_lookup found;
-    enum alx_code code = ALX_OK;
 
     if (namespace_key(call->master->ns, SYNC_POINT_SPACE, call->path) == NULL) {
         return alx_fail(&call->err, ALX_INVALID_ARGUMENT, "%.400s is not a sync point", call->path);
     }
-    if (!call->caller.superuser) {
-        code = fs_lookup(call, call->path, &found);
+    if (call->caller.superuser) {
+        return ALX_OK;
     }
-    return code != ALX_OK || call->caller.superuser
-               ? code
-               : fs_check_parent_writable(call, &found.inode, call->path);
+    enum alx_code code = fs_lookup(call, call->path, &found);
+    return code != ALX_OK ? code : fs_check_parent_writable(call, &found.inode, call->path);
 }
 
 /* Add a sync point, or remove it if @value is NULL. */
@@ -83,12 +81,8 @@ static void set_point(struct fs_call *call, enum alx_code (*check)(struct fs_cal
     bool done = fs_done_before(call, common);
     enum alx_code code = done ? ALX_OK : check(call);
     namespace_rdunlock(call->master->ns);
-    if (code != ALX_OK) {
-        fs_fail(call);
-        return;
-    }
-    if (done) {
-        fs_reply_empty(call);
+    if (code != ALX_OK || done) {
+        fs_finish(call, code, NULL);
         return;
     }
     command.set_keys = one_key_init(&key, SYNC_POINT_SPACE, call->path, value);

@@ -129,10 +129,9 @@ void fs_complete_written(struct fs_call *call)
         change.modification_ms = times_to_ms(status.mtime_ns);
         change.modification_rest_ns = times_rest_ns(status.mtime_ns);
     } else if (code == ALX_OK || code == ALX_NOT_FOUND) {
-        (void)alx_fail(&call->err, ALX_NOT_FOUND,
-                       "%.300s is not in the under file system, where it was to be written through",
-                       call->path);
-        fs_fail(call);
+        fs_fail_with(call, ALX_NOT_FOUND,
+                     "%.300s is not in the under file system, where it was to be written through",
+                     call->path);
         return;
     } else if (!written->has_length) { /* an empty file would hide what the UFS has */
         call->err = err;

@@ -22,7 +22,6 @@
 #define KEY_SPACE "watching clients"
 #define KEY_BYTES 17u
 #define TICK_MS 50u
-#define ARENA_BYTES 4096u
 
 struct fs_watch {
     struct master *master;
@@ -47,39 +46,16 @@ static Alluxd__Journal__SetKeys *fill_key_change(struct key_change *change, uint
     return one_key_init(&change->key, KEY_SPACE, change->name, watches ? "" : NULL);
 }
 
-struct removal {
-    struct proposal proposal;
-    struct arena *arena;
-};
-
-static void removed(struct proposal *proposal)
-{
-    struct removal *removal = container_of(proposal, struct removal, proposal);
-
-    /* Ignore errors: a stale key only delays the next leader briefly, once. */
-    arena_free(removal->arena);
-    free(removal);
-}
-
 static void remove_client(void *context, uint64_t client)
 {
     struct master *master = context;
-    struct removal *removal = calloc(1, sizeof(*removal));
     Alluxd__Journal__Command command =
         journal_command(master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_KEYS);
     struct key_change change;
-    struct alx_error ignored; /* as in removed() */
 
     command.set_keys = fill_key_change(&change, client, false);
-    if (removal == NULL || (removal->arena = arena_new(ARENA_BYTES)) == NULL) {
-        free(removal);
-        return;
-    }
-    removal->proposal.done = removed;
-    if (journal_propose_command(master->journal, &removal->proposal, &command, removal->arena,
-                                &ignored) != ALX_OK) {
-        removed(&removal->proposal);
-    }
+    /* Ignore errors: a stale key only delays the next leader briefly, once. */
+    fs_propose_and_forget(master, &command);
 }
 
 /* --- Long polls --- */
@@ -120,8 +96,7 @@ static void reply_to_poll(struct watch_poll *long_poll, const struct list_node *
     Alluxd__Posix__WatchChangesPResponse reply = ALLUXD__POSIX__WATCH_CHANGES_PRESPONSE__INIT;
 
     if (long_poll->replaced) {
-        (void)alx_fail(&call->err, ALX_ABORTED, "superseded by a newer poll");
-        fs_fail(call);
+        fs_fail_with(call, ALX_ABORTED, "superseded by a newer poll");
     } else if (!fill_changes(call, events, &reply)) {
         fs_fail_memory(call); /* the client polls again and drops its whole cache */
     } else {
@@ -169,8 +144,7 @@ void fs_watch_changes(struct fs_call *call)
     if (poll_state == NULL) {
         fs_fail_memory(call);
     } else if (client == 0) {
-        (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT, "WatchChanges: client_id is missing");
-        fs_fail(call);
+        fs_fail_with(call, ALX_INVALID_ARGUMENT, "WatchChanges: client_id is missing");
     } else if (request->leaves) {
         watchers_leave(call->master->watchers, client);
         remove_client(call->master, client);
