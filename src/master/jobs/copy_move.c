@@ -8,7 +8,9 @@
 #include "master/metastore/inode_version.h"
 #include "master/namespace/memory_read.h"
 
-#define ADDED "not removed: it was changed or added after the tree was copied"
+static const struct alx_error added = {
+    .code = ALX_FAILED_PRECONDITION,
+    .message = "not removed: it was changed or added after the tree was copied"};
 
 bool copy_is_moved(const struct copying *copying, const struct inode_view *file,
                    const struct inode_view *copy)
@@ -55,7 +57,7 @@ void copy_see_moved(struct copying *copying, const struct inode_view *file, cons
         copying->count++;
     } else if (times_to_ms(file->change_ns) >= start_ms) {
         item->done = true;
-        (void)alx_fail(&item->error, ALX_FAILED_PRECONDITION, ADDED);
+        item->error = added;
         copying->count++;
     } /* otherwise the first walk reported the error */
 }
@@ -121,10 +123,8 @@ static void report_remaining(struct copying *copying, const char *path,
                              const struct alx_error *error)
 {
     const char *names[COPY_WAVE_FILES];
-    struct alx_error added;
     size_t count;
 
-    (void)alx_fail(&added, ALX_FAILED_PRECONDITION, ADDED);
     (void)find_names(copying, path, names, &count);
     for (size_t i = 0; i < count; i++) {
         if (names[i] != NULL && !is_reported(copying, names[i])) {
@@ -146,9 +146,6 @@ bool copy_remove_directory(struct copying *copying, const char *path)
         return true;
     }
     if (!has_copy(copying, path)) { /* not copied, or created since */
-        struct alx_error added;
-
-        (void)alx_fail(&added, ALX_FAILED_PRECONDITION, ADDED);
         report_remaining(copying, path, &added);
         return true;
     }

@@ -9,11 +9,6 @@
 #define SUSPEND_AFTER_MS 10000u /* before the first suspension */
 #define SUSPEND_MIN_MS 2000     /* minimum suspension; normally a quarter of the time waited */
 
-static int64_t wall_ms(const struct copying *copying)
-{
-    return clock_wall_ms(copying->job->master->clock);
-}
-
 static uint64_t mono_ms(const struct copying *copying)
 {
     return clock_mono_ms(copying->job->master->clock);
@@ -41,7 +36,7 @@ static int64_t suspend_ms(int64_t waited_ms)
 bool copy_wait(struct copying *copying, bool unavailable, const char *reason)
 {
     Alluxd__Jobs__Progress *progress = copying->job->message->progress;
-    int64_t now_ms = wall_ms(copying), waited_ms = 0;
+    int64_t now_ms = clock_wall_ms(copying->job->master->clock), waited_ms = 0;
     int64_t max_ms = conf_ms(copying->job->master->conf, CONF_ALLUXD_JOB_UFS_RETRY_MAX_DURATION);
     bool suspend = mono_ms(copying) >= copying->suspend_at_ms;
 

@@ -6,6 +6,7 @@
 #include "master/jobs/jobs.h"
 
 #include <inttypes.h>
+#include <openssl/crypto.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -49,11 +50,6 @@ static bool is_active(Alluxd__Jobs__State state)
     return state == ALLUXD__JOBS__STATE__RUNNING || state == ALLUXD__JOBS__STATE__VERIFYING;
 }
 
-static int digit_of(char c)
-{
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 /* Decode a stored job into @arena, or onto the heap if that is NULL. Return NULL if out of memory
  * or malformed. */
 static Alluxd__Jobs__Job *decode(const char *value, struct arena *arena)
@@ -61,15 +57,9 @@ static Alluxd__Jobs__Job *decode(const char *value, struct arena *arena)
     size_t bytes = strlen(value) / 2; /* without the state digit */
     uint8_t *packed = malloc(bytes + 1);
     Alluxd__Jobs__Job *job = NULL;
-    bool good = packed != NULL;
 
-    for (size_t i = 0; good && i < bytes; i++) {
-        int high = digit_of(value[1 + 2 * i]), low = digit_of(value[2 + 2 * i]);
-
-        good = high >= 0 && low >= 0;
-        packed[i] = (uint8_t)(high << 4 | low);
-    }
-    if (good) {
+    if (packed != NULL && bytes > 0 &&
+        OPENSSL_hexstr2buf_ex(packed, bytes, NULL, value + 1, '\0')) {
         job =
             alluxd__jobs__job__unpack(arena == NULL ? NULL : arena_protobuf(arena), bytes, packed);
     }
@@ -141,17 +131,15 @@ static enum alx_code write_job(struct jobs *jobs, const Alluxd__Jobs__Job *job,
 /* Return the journaled state of a job, or NULL if it is missing or cannot be decoded. */
 static Alluxd__Jobs__Job *read_job(struct jobs *jobs, int64_t id)
 {
-    char name[KEY_BYTES], *copy = NULL;
+    char name[KEY_BYTES];
     const char *value;
     Alluxd__Jobs__Job *job;
 
     (void)snprintf(name, sizeof(name), "%020" PRId64, id);
     namespace_rdlock(jobs->master->ns);
     value = namespace_key(jobs->master->ns, SPACE, name);
-    copy = value == NULL ? NULL : strdup(value);
+    job = value == NULL ? NULL : decode(value, NULL);
     namespace_rdunlock(jobs->master->ns);
-    job = copy == NULL ? NULL : decode(copy, NULL);
-    free(copy);
     return job;
 }
 
@@ -334,7 +322,6 @@ static void measure_rate(struct jobs *jobs)
 }
 
 struct scan {
-    int64_t kept_ms; /* wall time; jobs that ended earlier have expired */
     size_t count, ended;
     struct {
         int64_t id;
@@ -358,18 +345,6 @@ static void scan_key(void *context, const char *space, const char *key, const ch
         scan->ended += !scan->found[scan->count].active;
         scan->count++;
     }
-}
-
-static void scan_jobs(struct jobs *jobs, struct scan *scan)
-{
-    const struct conf *conf = jobs->master->conf;
-
-    scan->count = scan->ended = 0;
-    scan->kept_ms =
-        clock_wall_ms(jobs->master->clock) - conf_ms(conf, CONF_ALLUXIO_JOB_RETENTION_TIME);
-    namespace_rdlock(jobs->master->ns);
-    namespace_keys(jobs->master->ns, SPACE, scan_key, scan);
-    namespace_rdunlock(jobs->master->ns);
 }
 
 static bool may_start(struct jobs *jobs, int64_t id)
@@ -397,7 +372,7 @@ static void start_saved(struct jobs *jobs, int64_t id)
     if (message != NULL && is_active(message->progress->state) &&
         job_kind_of(message->plan) != NULL && !is_suspended(jobs, message->progress)) {
         start_job(jobs, message);
-    } else if (message != NULL) {
+    } else {
         alluxd__jobs__job__free_unpacked(message, NULL);
     }
 }
@@ -413,17 +388,20 @@ static bool has_expired(struct jobs *jobs, int64_t id, int64_t kept_ms)
     }
     message = read_job(jobs, id);
     expired = message != NULL && message->progress->end_ms < kept_ms;
-    if (message != NULL) {
-        alluxd__jobs__job__free_unpacked(message, NULL);
-    }
+    alluxd__jobs__job__free_unpacked(message, NULL); /* NULL is a no-op */
     return expired;
 }
 
 static void schedule_jobs(struct jobs *jobs, struct scan *scan)
 {
+    int64_t kept_ms = clock_wall_ms(jobs->master->clock) -
+                      conf_ms(jobs->master->conf, CONF_ALLUXIO_JOB_RETENTION_TIME);
     struct alx_error err;
 
-    scan_jobs(jobs, scan);
+    scan->count = scan->ended = 0;
+    namespace_rdlock(jobs->master->ns);
+    namespace_keys(jobs->master->ns, SPACE, scan_key, scan);
+    namespace_rdunlock(jobs->master->ns);
     for (size_t i = 0; i < scan->count; i++) {
         int64_t id = scan->found[i].id;
 
@@ -433,7 +411,7 @@ static void schedule_jobs(struct jobs *jobs, struct scan *scan)
                 start_saved(jobs, id);
             }
             pthread_mutex_unlock(&jobs->writes);
-        } else if (scan->ended > JOBS_KEPT_MAX || has_expired(jobs, id, scan->kept_ms)) {
+        } else if (scan->ended > JOBS_KEPT_MAX || has_expired(jobs, id, kept_ms)) {
             scan->ended--;
             pthread_mutex_lock(&jobs->writes);
             (void)write_key(jobs->master, id, NULL, &err); /* the next scan retries */
@@ -486,17 +464,8 @@ static void *run_scheduler(void *context)
 
 /* --- Public functions --- */
 
-static void kick(struct jobs *jobs)
-{
-    pthread_mutex_lock(&jobs->lock);
-    jobs->kicked = true;
-    pthread_cond_broadcast(&jobs->changed);
-    pthread_mutex_unlock(&jobs->lock);
-}
-
 /* State for collecting the matching jobs in @arena. */
 struct collecting {
-    struct jobs *jobs;
     const struct jobs_filter *filter;
     struct arena *arena;
     Alluxd__Jobs__Job **found;
@@ -553,7 +522,7 @@ static void refresh_job(struct jobs *jobs, struct arena *arena, Alluxd__Jobs__Jo
 enum alx_code jobs_get(struct jobs *jobs, const struct jobs_filter *filter, struct arena *arena,
                        Alluxd__Jobs__Job ***out_jobs, size_t *out_count, struct alx_error *err)
 {
-    struct collecting all = {.jobs = jobs, .filter = filter, .arena = arena};
+    struct collecting all = {.filter = filter, .arena = arena};
 
     all.found = arena_alloc(arena, LISTED_MAX * sizeof(*all.found));
     if (all.found == NULL) {
@@ -710,7 +679,10 @@ enum alx_code jobs_submit(struct jobs *jobs, const Alluxd__Jobs__Plan *plan,
     code = submit_job(jobs, plan, arena, out, err);
     pthread_mutex_unlock(&jobs->writes);
     arena_free(arena);
-    kick(jobs);
+    pthread_mutex_lock(&jobs->lock);
+    jobs->kicked = true;
+    pthread_cond_broadcast(&jobs->changed);
+    pthread_mutex_unlock(&jobs->lock);
     return code;
 }
 

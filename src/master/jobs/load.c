@@ -393,16 +393,6 @@ static void settle_batch(struct load *load, struct load_batch *batch, uint64_t n
     }
 }
 
-static void note_crowded(struct load *load)
-{
-    Alluxd__Jobs__Progress *progress = load->job->message->progress;
-
-    load->crowded = true;
-    pthread_mutex_lock(&load->job->lock);
-    progress->has_crowded = progress->crowded = true;
-    pthread_mutex_unlock(&load->job->lock);
-}
-
 static void process_replies(struct load *load, uint64_t now_ms)
 {
     struct list_node answers, *node;
@@ -429,7 +419,12 @@ static void process_replies(struct load *load, uint64_t now_ms)
             load->doubtful |= !load_workers_is_silent(&load->workers, worker->id);
         }
         if (batch->crowded) {
-            note_crowded(load);
+            Alluxd__Jobs__Progress *progress = load->job->message->progress;
+
+            load->crowded = true;
+            pthread_mutex_lock(&load->job->lock);
+            progress->has_crowded = progress->crowded = true;
+            pthread_mutex_unlock(&load->job->lock);
         }
         settle_batch(load, batch, now_ms);
     }
@@ -640,12 +635,6 @@ static void cancel_in_flight(struct load *load)
     }
 }
 
-static uint64_t stop_load(struct load *load)
-{
-    cancel_in_flight(load);
-    return load->in_flight_count == 0 ? LOAD_ENDED : IDLE_MS;
-}
-
 uint64_t load_step(struct load *load)
 {
     uint64_t now_ms = clock_mono_ms(load->job->master->clock), bandwidth;
@@ -667,7 +656,8 @@ uint64_t load_step(struct load *load)
         load->send_ms = 0; /* drop the delay computed from the old limit */
     }
     if (stopping || load->phase == LOAD_ENDS) {
-        return stop_load(load);
+        cancel_in_flight(load);
+        return load->in_flight_count == 0 ? LOAD_ENDED : IDLE_MS;
     }
     switch (load->phase) {
     case LOAD_AWAITS:

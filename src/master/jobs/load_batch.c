@@ -24,16 +24,13 @@ struct load_batch *load_batch_new(struct load *load)
 {
     struct load_batch *batch = calloc(1, sizeof(*batch));
 
-    if (batch != NULL) {
-        batch->load = load;
-        batch->pieces = calloc(BATCH_FILES, sizeof(struct load_piece *));
-        list_init(&batch->link);
-        list_init(&batch->answer);
-    }
-    if (batch != NULL && batch->pieces == NULL) {
+    if (batch == NULL || (batch->pieces = calloc(BATCH_FILES, sizeof(*batch->pieces))) == NULL) {
         free(batch);
         return NULL;
     }
+    batch->load = load;
+    list_init(&batch->link);
+    list_init(&batch->answer);
     return batch;
 }
 
@@ -558,12 +555,6 @@ void load_batch_give_up(struct load_batch *batch, const char *reason)
     batch->state = BATCH_DONE;
 }
 
-static void end_piece(struct load_batch *batch, struct load_piece *piece)
-{
-    batch->done.files += batch->done.part_of == 0;
-    free(piece);
-}
-
 /* Sort the pieces by result. The batch keeps those that need more replicas. Move those to retry to
  * @again and return their number. */
 static size_t sort_pieces(struct load_batch *batch, struct load_piece **again)
@@ -592,7 +583,8 @@ static size_t sort_pieces(struct load_batch *batch, struct load_piece **again)
         if (batch->copies > 1) {
             batch->pieces[kept++] = piece;
         } else {
-            end_piece(batch, piece);
+            batch->done.files += batch->done.part_of == 0;
+            free(piece);
         }
     }
     drop_verdicts(batch, count);
@@ -671,21 +663,16 @@ void load_batch_settle(struct load_batch *batch, uint64_t now_ms, struct load_ba
     again_count = sort_pieces(batch, again);
     if (batch->count > 0 && again_count > 0) {
         *out_rest = split_batch(batch, again, again_count);
-        if (*out_rest != NULL) {
-            schedule_retry(*out_rest, now_ms);
-        } else { /* out of memory: retry all pieces, even the loaded ones */
-            memcpy(batch->pieces + batch->count, again, again_count * sizeof(*again));
-            batch->count += again_count;
-            schedule_retry(batch, now_ms);
-            return;
-        }
+    }
+    if (*out_rest != NULL) {
+        schedule_retry(*out_rest, now_ms);
         prepare_next_replica(batch);
+    } else if (again_count > 0) { /* if the split ran out of memory, retry the loaded pieces too */
+        memcpy(batch->pieces + batch->count, again, again_count * sizeof(*again));
+        batch->count += again_count;
+        schedule_retry(batch, now_ms);
     } else if (batch->count > 0) {
         prepare_next_replica(batch);
-    } else if (again_count > 0) {
-        memcpy(batch->pieces, again, again_count * sizeof(*again));
-        batch->count = again_count;
-        schedule_retry(batch, now_ms);
     } else {
         batch->state = BATCH_DONE;
     }

@@ -14,7 +14,6 @@
 #include "master/jobs/load_internal.h"
 #include "master/namespace/memory_read.h"
 
-#define IDS 256u               /* read from a set at a time */
 #define FILES_MIN 4096u        /* scanning this many files is always acceptable */
 #define FILE_BYTES (64u << 10) /* scanning one file is cheaper than loading this much */
 #define SCRATCH_BYTES (1u << 20)
@@ -150,19 +149,12 @@ static void add_file(struct survey *survey, enum namespace_set set, uint64_t id)
 
 static void add_set(struct survey *survey, enum namespace_set set)
 {
-    struct namespace *ns = survey->load->job->master->ns;
-    uint64_t ids[IDS], after_id = 0;
-    size_t count;
+    struct set_walk walk = {.set = set};
 
-    do {
-        namespace_rdlock(ns);
-        count = namespace_set_ids(ns, set, after_id, ids, IDS);
-        namespace_rdunlock(ns);
-        for (size_t i = 0; i < count; i++) {
-            add_file(survey, set, ids[i]);
-            after_id = ids[i];
-        }
-    } while (count == IDS && !job_is_stopping(survey->load->job));
+    while (set_walk_next(&walk, survey->load->job->master->ns) &&
+           !job_is_stopping(survey->load->job)) {
+        add_file(survey, set, walk.id);
+    }
 }
 
 static const enum namespace_set kept_sets[] = {NAMESPACE_PINNED, NAMESPACE_REPLICATION,

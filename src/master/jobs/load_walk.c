@@ -14,12 +14,9 @@ void load_walk_init(struct load_walk *walk, const char *root, const char *cursor
     (void)snprintf(walk->root, sizeof(walk->root), "%s", root);
     (void)snprintf(walk->directory, sizeof(walk->directory), "%s", root);
     if (slash != NULL) {
-        size_t bytes = (size_t)(slash - cursor);
+        int bytes = slash == cursor ? 1 : (int)(slash - cursor); /* the root keeps its slash */
 
-        (void)snprintf(walk->directory, sizeof(walk->directory), "%.*s", (int)bytes, cursor);
-        if (bytes == 0) {
-            (void)strcpy(walk->directory, "/");
-        }
+        (void)snprintf(walk->directory, sizeof(walk->directory), "%.*s", bytes, cursor);
         (void)snprintf(walk->after, sizeof(walk->after), "%s", slash + 1);
     }
 }
@@ -34,15 +31,12 @@ void load_walk_cursor(const struct load_walk *walk, char out[LOAD_CURSOR_BYTES])
 /* Move up to the parent, positioned after the finished directory. */
 static void leave_directory(struct load_walk *walk)
 {
-    char parent[PATH_BUFFER_BYTES];
-
     if (strcmp(walk->directory, walk->root) == 0 || !path_has_prefix(walk->directory, walk->root)) {
         walk->ended = true;
         return;
     }
     (void)snprintf(walk->after, sizeof(walk->after), "%s", path_name(walk->directory));
-    path_parent(walk->directory, parent);
-    memcpy(walk->directory, parent, sizeof(parent));
+    path_parent(walk->directory, walk->directory);
     walk->listed = true; /* it was listed before the walk descended */
 }
 
@@ -106,17 +100,6 @@ static bool visit_children(struct load_walk *walk, const struct view *view, uint
     return true;
 }
 
-/* Visit a root that is a file. */
-static enum load_walk_end visit_root(struct load_walk *walk, const struct view *view,
-                                     const struct inode_view *file)
-{
-    if (!view->visit(view->context, file, walk->root, &view->mount, view->rest)) {
-        return LOAD_WALK_STOPPED;
-    }
-    walk->ended = true;
-    return LOAD_WALK_ENDED;
-}
-
 enum load_walk_end load_walk_continue(struct load_walk *walk, const struct namespace *ns,
                                       load_walk_fn visit, void *context)
 {
@@ -135,8 +118,9 @@ enum load_walk_end load_walk_continue(struct load_walk *walk, const struct names
         }
         (void)namespace_mount_of(ns, walk->directory, &view.mount, &view.rest);
         if (!found.inode.directory) {
-            if (strcmp(walk->directory, walk->root) == 0) {
-                return visit_root(walk, &view, &found.inode);
+            if (strcmp(walk->directory, walk->root) == 0) { /* the root is a file */
+                walk->ended = visit(context, &found.inode, walk->root, &view.mount, view.rest);
+                return walk->ended ? LOAD_WALK_ENDED : LOAD_WALK_STOPPED;
             }
             leave_directory(walk);
             continue;

@@ -164,18 +164,6 @@ void tree_names_free(struct tree_names *names)
     }
 }
 
-static void begin_tree(struct tree_names *names)
-{
-    const char *path = names->job->message->plan->path;
-    struct alx_error err;
-
-    names->begun = true;
-    if (start_listing(names, path, SYNC_RECURSIVE, interval_of(names, path, SYNC_RECURSIVE),
-                      &names->tree, &err) != ALX_OK) {
-        names->tree = NULL; /* the per-directory listings report the error */
-    }
-}
-
 static enum alx_code list_directory(const struct tree_names *names, const char *directory,
                                     int64_t interval_ms, struct alx_error *err)
 {
@@ -209,7 +197,12 @@ enum alx_code tree_names_await(struct tree_names *names, const char *directory,
         return ALX_OK;
     }
     if (!names->begun) {
-        begin_tree(names);
+        const char *path = names->job->message->plan->path;
+        struct alx_error ignored; /* the per-directory listings report the error */
+
+        names->begun = true;
+        (void)start_listing(names, path, SYNC_RECURSIVE, interval_of(names, path, SYNC_RECURSIVE),
+                            &names->tree, &ignored);
     }
     if (names->tree != NULL) {
         enum progress progress = await_listing(names, names->tree, directory);

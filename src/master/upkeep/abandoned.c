@@ -98,14 +98,13 @@ static enum alx_code restore_locked(struct master *master, struct suspect *file,
     Alluxd__Journal__Command command =
         journal_command(master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_CREATE_INODES);
     struct ufs_status status;
-    struct ufs_mount *mount;
+    struct ufs_mount *mount = NULL;
     struct ufs *ufs;
     enum alx_code code = ufs_mounts_get(master->mounts, file->mount_id, &mount, err);
 
-    if (code != ALX_OK) {
-        return code;
+    if (code == ALX_OK) {
+        code = ufs_mount_open(mount, false, &ufs, err);
     }
-    code = ufs_mount_open(mount, false, &ufs, err);
     if (code == ALX_OK) {
         code = ufs_stat(ufs, file->path + file->mount_path_bytes, &status, err);
     }

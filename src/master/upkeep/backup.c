@@ -14,6 +14,7 @@
 
 #include "alluxd/master.pb-c.h"
 #include "common/base/log.h"
+#include "common/base/messages.h"
 #include "common/conf/masters.h"
 #include "common/rpc/client/client.h"
 #include "master/journal/disk/checkpoint.h"
@@ -199,9 +200,8 @@ static enum alx_code delegate_to(struct backups *backups, const struct conf_mast
         if (delegation.reply != NULL) {
             const Alluxd__Master__WriteBackupReply *reply = delegation.reply;
 
-            (void)snprintf(out->host, sizeof(out->host), "%s",
-                           reply->host == NULL ? "" : reply->host);
-            (void)snprintf(out->uri, sizeof(out->uri), "%s", reply->uri == NULL ? "" : reply->uri);
+            (void)snprintf(out->host, sizeof(out->host), "%s", text_or_empty(reply->host));
+            (void)snprintf(out->uri, sizeof(out->uri), "%s", text_or_empty(reply->uri));
             out->inodes = reply->inodes;
         } else {
             *err = delegation.request.error;
@@ -359,7 +359,7 @@ static void run_own(struct pool_job *pool_job)
 {
     struct backup_job *job = container_of(pool_job, struct backup_job, job);
     struct backups *backups = job->backups;
-    struct backup_status *result = calloc(1, sizeof(*result));
+    struct backup_status result = {0};
     struct alx_error err;
     enum alx_code code;
 
@@ -367,16 +367,13 @@ static void run_own(struct pool_job *pool_job)
     pthread_mutex_lock(&backups->lock);
     job->status->state = BACKUP_RUNS;
     pthread_mutex_unlock(&backups->lock);
-    if (result == NULL) {
-        code = alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    } else if (job->daily_ms != 0 && is_taken(backups, job)) {
+    if (job->daily_ms != 0 && is_taken(backups, job)) {
         LOG_INFO("event=daily_backup_exists directory=%s", log_text(job->directory));
         code = ALX_OK;
     } else {
-        code = take_backup(backups, &job->request, result, &err);
+        code = take_backup(backups, &job->request, &result, &err);
     }
-    finish_backup(job, result, code, &err);
-    free(result);
+    finish_backup(job, &result, code, &err);
     free(job);
 }
 
@@ -503,26 +500,24 @@ static void run_served(struct pool_job *pool_job)
 {
     struct backup_job *job = container_of(pool_job, struct backup_job, job);
     Alluxd__Master__WriteBackupReply reply = ALLUXD__MASTER__WRITE_BACKUP_REPLY__INIT;
-    struct backup_status *result = calloc(1, sizeof(*result));
+    struct backup_status result = {0};
     struct alx_error err;
     enum alx_code code;
 
     (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICE);
-    code = result == NULL ? alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "out of memory")
-                          : catch_up(job->backups, job->applied_index, &err);
+    code = catch_up(job->backups, job->applied_index, &err);
     if (code == ALX_OK) {
-        code = take_here(job->backups, &job->request, result, &err);
+        code = take_here(job->backups, &job->request, &result, &err);
     }
     if (code == ALX_OK) {
-        reply.host = result->host;
-        reply.uri = result->uri;
+        reply.host = result.host;
+        reply.uri = result.uri;
         reply.has_inodes = 1;
-        reply.inodes = result->inodes;
+        reply.inodes = result.inodes;
         rpc_call_reply(job->call, &reply.base);
     } else {
         rpc_call_fail(job->call, &err);
     }
-    free(result);
     free(job);
 }
 
@@ -609,13 +604,12 @@ enum alx_code backups_new(struct master *master, struct backups **out, struct al
     if (code == ALX_OK) {
         code = rpc_client_new(master->conf, 1, &backups->client, err);
     }
-    if (code == ALX_OK) { /* other masters accept only a superuser */
-        rpc_client_set_user(backups->client, master->permission.superuser);
-    }
     if (code != ALX_OK) {
         backups_free(backups);
         return code;
     }
+    /* other masters accept only a superuser */
+    rpc_client_set_user(backups->client, master->permission.superuser);
     *out = backups;
     return ALX_OK;
 }

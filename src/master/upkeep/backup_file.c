@@ -199,6 +199,7 @@ enum alx_code backup_file_read(struct ufs *ufs, const char *path, int fd, struct
 
 struct found {
     int64_t end_ms; /* later backups are ignored */
+    int64_t newest_ms;
     int64_t times[1024];
     char names[1024][BACKUP_NAME_BYTES];
     size_t count;
@@ -209,8 +210,11 @@ static bool note_backup(void *context, const char *name, const struct ufs_status
     struct found *found = context;
     int64_t time_ms;
 
-    if (status->type != UFS_FILE || !backup_name_time(name, &time_ms) || time_ms > found->end_ms ||
-        found->count == sizeof(found->times) / sizeof(found->times[0])) {
+    if (status->type != UFS_FILE || !backup_name_time(name, &time_ms) || time_ms > found->end_ms) {
+        return true;
+    }
+    found->newest_ms = time_ms > found->newest_ms ? time_ms : found->newest_ms;
+    if (found->count == sizeof(found->times) / sizeof(found->times[0])) {
         return true; /* any excess is removed on a later run */
     }
     found->times[found->count] = time_ms;
@@ -219,63 +223,39 @@ static bool note_backup(void *context, const char *name, const struct ufs_status
     return true;
 }
 
-struct newest {
-    int64_t end_ms; /* later backups are ignored */
-    int64_t time_ms;
-};
-
-static bool note_newest(void *context, const char *name, const struct ufs_status *status)
-{
-    struct newest *newest = context;
-    int64_t time_ms;
-
-    if (status->type == UFS_FILE && backup_name_time(name, &time_ms) && time_ms <= newest->end_ms &&
-        time_ms > newest->time_ms) {
-        newest->time_ms = time_ms;
-    }
-    return true;
-}
-
 enum alx_code backup_file_newest(struct ufs *ufs, const char *directory, int64_t now_ms,
                                  int64_t *out_wall_ms, struct alx_error *err)
 {
-    struct newest newest = {.end_ms = now_ms + DAY_MS};
-    enum alx_code code = ufs_list(ufs, directory, note_newest, &newest, err);
+    struct found found = {.end_ms = now_ms + DAY_MS};
+    enum alx_code code = ufs_list(ufs, directory, note_backup, &found, err);
 
     if (code != ALX_OK && code != ALX_NOT_FOUND) { /* the first backup creates the directory */
         return code;
     }
-    *out_wall_ms = newest.time_ms;
+    *out_wall_ms = found.newest_ms;
     return ALX_OK;
 }
 
 enum alx_code backup_file_retain(struct ufs *ufs, const char *directory, int64_t now_ms,
                                  size_t retained, struct alx_error *err)
 {
-    struct found *found = calloc(1, sizeof(*found));
-    enum alx_code code;
+    struct found found = {.end_ms = now_ms + DAY_MS};
+    enum alx_code code = ufs_list(ufs, directory, note_backup, &found, err);
 
-    if (found == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    }
-    found->end_ms = now_ms + DAY_MS;
-    code = ufs_list(ufs, directory, note_backup, found, err);
-
-    while (code == ALX_OK && found->count > retained) {
+    while (code == ALX_OK && found.count > retained) {
         char path[PATH_BUFFER_BYTES];
         size_t oldest = 0;
 
-        for (size_t i = 1; i < found->count; i++) {
-            oldest = found->times[i] < found->times[oldest] ? i : oldest;
+        for (size_t i = 1; i < found.count; i++) {
+            oldest = found.times[i] < found.times[oldest] ? i : oldest;
         }
-        if (path_join(directory, found->names[oldest], path)) {
+        if (path_join(directory, found.names[oldest], path)) {
             code = ufs_delete(ufs, path, UFS_FILE, err);
             LOG_INFO("event=backup_removed path=%s", path);
         }
-        found->count--;
-        found->times[oldest] = found->times[found->count];
-        memcpy(found->names[oldest], found->names[found->count], BACKUP_NAME_BYTES);
+        found.count--;
+        found.times[oldest] = found.times[found.count];
+        memcpy(found.names[oldest], found.names[found.count], BACKUP_NAME_BYTES);
     }
-    free(found);
     return code;
 }

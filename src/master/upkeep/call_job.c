@@ -43,9 +43,7 @@ void call_job_log(const struct call_job *job, const struct call_action *deed)
     if (job->audited || audit_is_on(master->audit)) {
         entry.groups = groups_lookup(master->groups, entry.user);
         audit_add(master->audit, &entry);
-        if (entry.groups != NULL) {
-            group_list_unref(entry.groups);
-        }
+        group_list_unref(entry.groups);
     }
 }
 

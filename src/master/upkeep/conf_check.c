@@ -82,23 +82,20 @@ struct conf_reported *conf_reported_new(Alluxio__Grpc__ConfigProperty *const *pr
                                         size_t count, unsigned scope)
 {
     struct arena *arena = arena_new(REPORTED_BYTES_MAX);
-    struct conf_reported *reported = arena == NULL ? NULL : arena_zalloc(arena, sizeof(*reported));
+    struct conf_reported *reported = arena == NULL ? NULL : arena_alloc(arena, sizeof(*reported));
+    struct item *items = reported == NULL ? NULL : arena_alloc(arena, (count + 1) * sizeof(*items));
+    bool good = items != NULL;
 
-    if (reported != NULL) {
-        reported->arena = arena;
-        reported->scope = scope;
-        reported->items = arena_alloc(arena, (count + 1) * sizeof(*reported->items));
+    if (good) {
+        *reported = (struct conf_reported){.arena = arena, .scope = scope, .items = items};
     }
-    for (size_t i = 0; reported != NULL && i < count; i++) {
-        if (reported->items == NULL || !add_item(reported, properties[i])) {
-            reported = NULL;
-        }
+    for (size_t i = 0; good && i < count; i++) {
+        good = add_item(reported, properties[i]);
     }
-    if (reported == NULL || reported->items == NULL) {
+    if (!good) {
         arena_free(arena);
-        return NULL;
     }
-    return reported;
+    return good ? reported : NULL;
 }
 
 void conf_reported_free(struct conf_reported *reported)
@@ -369,16 +366,9 @@ static const char *const scopes[] = {"MASTER", "WORKER", "SERVER"};
 
 static const char *scope_name(unsigned scope)
 {
-    switch (scope) {
-    case CONF_SCOPE_MASTER:
-    case CONF_SCOPE_MASTER | CONF_SCOPE_CLIENT:
-        return scopes[0];
-    case CONF_SCOPE_WORKER:
-    case CONF_SCOPE_WORKER | CONF_SCOPE_CLIENT:
-        return scopes[1];
-    default:
-        return scopes[2];
-    }
+    unsigned servers = scope & ~(unsigned)CONF_SCOPE_CLIENT;
+
+    return scopes[servers == CONF_SCOPE_MASTER ? 0 : servers == CONF_SCOPE_WORKER ? 1 : 2];
 }
 
 /* List the differences of one level and scope. Return NULL if out of memory. */

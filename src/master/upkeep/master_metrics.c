@@ -92,9 +92,9 @@ static int64_t read_lag(const struct master *master, const struct journal_status
     return (int64_t)lag;
 }
 
-/* Return the leader's index among the configured RPC addresses, or -1 if there is no leader or it
+/* Read the leader's index among the configured RPC addresses, or -1 if there is no leader or it
  * is not listed. */
-static int64_t read_leader_index(const struct master *master)
+static void read_leader(const struct master *master, struct figures *out)
 {
     struct conf_master masters[CONF_MASTERS_MAX];
     char address[JOURNAL_ADDRESS_BYTES];
@@ -104,15 +104,16 @@ static int64_t read_leader_index(const struct master *master)
 
     journal_status(master->journal, &status);
     if (conf_masters(master->conf, masters, &count, &err) != ALX_OK) {
-        return -1; /* clients report this error */
+        count = 0; /* clients report this error */
     }
+    out->leader_index = count == 1 && status.phase == JOURNAL_LEADER ? 0 : -1;
     for (size_t i = 0; i < count; i++) {
         (void)snprintf(address, sizeof(address), "%.255s:%u", masters[i].host, masters[i].port);
         if (strcmp(address, status.leader_client_address) == 0) {
-            return (int64_t)i;
+            out->leader_index = (int64_t)i;
+            break;
         }
     }
-    return count == 1 && status.phase == JOURNAL_LEADER ? 0 : -1;
 }
 
 static bool is_checkpoint_overdue(const struct master *master, const struct journal_status *status)
@@ -122,11 +123,6 @@ static bool is_checkpoint_overdue(const struct master *master, const struct jour
     return status->checkpoint_due &&
            age_ms >
                conf_ms(master->conf, CONF_ALLUXIO_MASTER_JOURNAL_CHECKPOINT_WARNING_THRESHOLD_TIME);
-}
-
-static void read_leader(const struct master *master, struct figures *out)
-{
-    out->leader_index = read_leader_index(master);
 }
 
 static void read_journal(const struct master *master, struct figures *out)

@@ -63,10 +63,8 @@ static enum alx_code check_root_ufs(const char *uri, const struct root_options *
     enum alx_code code = ufs_open(uri, options->plain, options->count, &ufs, err);
 
     ufs_close(ufs);
-    if (code != ALX_OK) {
-        return alx_wrap(err, "alluxio.master.mount.table.root.ufs=%.200s", uri);
-    }
-    return ALX_OK;
+    return code == ALX_OK ? ALX_OK
+                          : alx_wrap(err, "alluxio.master.mount.table.root.ufs=%.200s", uri);
 }
 
 static enum alx_code propose_root(struct master *master, const char *uri,
@@ -122,25 +120,21 @@ static enum alx_code make_root(struct master *master, struct alx_error *err)
 {
     const char *uri = conf_string(master->conf, CONF_ALLUXIO_MASTER_MOUNT_TABLE_ROOT_UFS);
     const char *backup = root_mount_backup(master->conf);
-    struct root_options *options = calloc(1, sizeof(*options));
+    struct root_options options = {0};
     enum alx_code code;
 
-    if (options == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    }
-    conf_for_each(master->conf, false, add_root_option, options);
+    conf_for_each(master->conf, false, add_root_option, &options);
     code = root_mount_prepare(master->conf, err);
     if (code == ALX_OK) {
-        code = check_root_ufs(uri, options, err);
+        code = check_root_ufs(uri, &options, err);
     }
     if (code == ALX_OK) {
-        code = backup == NULL ? propose_root(master, uri, options, err)
-                              : backup_restore(master, backup, options->plain, options->count, err);
+        code = backup == NULL ? propose_root(master, uri, &options, err)
+                              : backup_restore(master, backup, options.plain, options.count, err);
     }
     if (code == ALX_OK && backup == NULL) { /* no worker has data of a new namespace */
         block_master_expect(master->blocks, NULL, 0);
     }
-    free(options);
     return code;
 }
 

@@ -377,20 +377,11 @@ static void apply_action(struct pass *pass, uint64_t id, Alluxd__Journal__TtlAct
 
 void ttl_check(struct master *master, const _Atomic bool *stop)
 {
-    struct pass *pass = calloc(1, sizeof(*pass));
+    struct pass pass = {.master = master, .stop = stop, .arena = arena_new(ARENA_BYTES)};
     struct memory_read read = {0};
     uint64_t id = 0;
 
-    if (pass != NULL) {
-        pass->arena = arena_new(ARENA_BYTES);
-    }
-    if (pass == NULL || pass->arena == NULL) {
-        free(pass);
-        return; /* the next check retries */
-    }
-    pass->master = master;
-    pass->stop = stop;
-    while (!stopped(pass)) {
+    while (pass.arena != NULL && !stopped(&pass)) { /* out of memory: the next check retries */
         Alluxd__Journal__TtlAction action;
         uint64_t next;
         size_t count;
@@ -403,14 +394,12 @@ void ttl_check(struct master *master, const _Atomic bool *stop)
             break;
         }
         id = next;
-        if (expired(pass, id, &action)) {
-            apply_action(pass, id, action);
+        if (expired(&pass, id, &action)) {
+            apply_action(&pass, id, action);
         }
     }
-    if (pass->deleted + pass->freed > 0) {
-        LOG_INFO("event=ttl_checked deleted=%" PRIu64 " freed=%" PRIu64, pass->deleted,
-                 pass->freed);
+    if (pass.deleted + pass.freed > 0) {
+        LOG_INFO("event=ttl_checked deleted=%" PRIu64 " freed=%" PRIu64, pass.deleted, pass.freed);
     }
-    arena_free(pass->arena);
-    free(pass);
+    arena_free(pass.arena);
 }

@@ -526,15 +526,13 @@ enum alx_code upkeep_start(struct master *master, struct upkeep **out_upkeep, st
     pthread_mutex_init(&upkeep->lock, NULL);
     pthread_cond_init(&upkeep->changed, NULL);
     code = pool_new("upkeep-waiting", WAITING_THREADS, WAITING_QUEUE_MAX, &upkeep->waiting, err);
+    if (code == ALX_OK && (rc = pthread_create(&upkeep->thread, NULL, run_upkeep, upkeep)) != 0) {
+        pool_free(upkeep->waiting);
+        code = alx_from_errno(err, rc, "starting the upkeep thread");
+    }
     if (code != ALX_OK) {
         upkeep_free(upkeep);
         return code;
-    }
-    rc = pthread_create(&upkeep->thread, NULL, run_upkeep, upkeep);
-    if (rc != 0) {
-        pool_free(upkeep->waiting);
-        upkeep_free(upkeep);
-        return alx_from_errno(err, rc, "starting the upkeep thread");
     }
     *out_upkeep = upkeep;
     return ALX_OK;

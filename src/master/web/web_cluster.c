@@ -178,8 +178,7 @@ static json_t *node_json(const struct conf *conf, const Alluxio__Grpc__Block__Wo
 
     (void)json_object_set_new(more, "silent",
                               json_boolean(worker->lastcontactsec >= web_silent_s(conf)));
-    (void)json_object_update(node, more);
-    json_decref(more);
+    (void)json_object_update_new(node, more);
     return node;
 }
 

@@ -101,24 +101,22 @@ int web_data(void *context, const struct web_request *request, struct web_respon
     int64_t limit = web_count(request, "limit", PAGE_FILES);
     int64_t max = conf_int(master->conf, CONF_ALLUXIO_MASTER_WEB_IN_ALLUXIO_DATA_PAGE_COUNT);
     struct cached_file *files;
-    json_t *shown = json_array();
+    json_t *shown;
     size_t count;
 
     if (offset < 0 || limit < 0) {
-        json_decref(shown);
         return web_refuse(answer, 400, "offset and limit must be at least 0");
     }
     if (!web_site_shows_files(master->conf)) {
-        json_decref(shown);
         return web_refuse(answer, 403,
                           "files are not shown: " CONF_ALLUXIO_WEB_FILE_INFO_ENABLED "=false");
     }
     max = max < 1 ? 1 : max > FILES_MAX ? FILES_MAX : max;
     files = calloc((size_t)max, sizeof(*files));
     if (files == NULL) {
-        json_decref(shown);
         return 500;
     }
+    shown = json_array();
     count = collect_files(master, files, (size_t)max);
     for (size_t i = (size_t)offset; i < count && i - (size_t)offset < (size_t)limit; i++) {
         (void)json_array_append_new(shown, file_json(master->conf, &files[i]));
