@@ -5,8 +5,10 @@
  * validated. */
 #include "common/rpc/frame.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/assert.h"
@@ -177,28 +179,14 @@ size_t rpc_percent_encode(const char *text, size_t text_max, char *out)
     return used;
 }
 
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    if (c >= 'a' && c <= 'f') {
-        return c - 'a' + 10;
-    }
-    if (c >= 'A' && c <= 'F') {
-        return c - 'A' + 10;
-    }
-    return -1;
-}
-
 size_t rpc_percent_decode(const char *text, size_t bytes, char *out, size_t capacity_bytes)
 {
     size_t used = 0;
 
     for (size_t i = 0; i < bytes && used + 1 < capacity_bytes; i++) {
-        if (text[i] == '%' && bytes - i > 2 && hex_digit(text[i + 1]) >= 0 &&
-            hex_digit(text[i + 2]) >= 0) {
-            out[used++] = (char)(hex_digit(text[i + 1]) << 4 | hex_digit(text[i + 2]));
+        if (text[i] == '%' && bytes - i > 2 && isxdigit((unsigned char)text[i + 1]) &&
+            isxdigit((unsigned char)text[i + 2])) {
+            out[used++] = (char)strtol((const char[]){text[i + 1], text[i + 2], '\0'}, NULL, 16);
             i += 2;
         } else {
             out[used++] = text[i];
@@ -206,6 +194,16 @@ size_t rpc_percent_decode(const char *text, size_t bytes, char *out, size_t capa
     }
     out[used] = '\0';
     return used;
+}
+
+int rpc_digits_parse(const char *text, size_t bytes, size_t digits_max)
+{
+    int value = bytes == 0 || bytes > digits_max ? -1 : 0;
+
+    for (size_t i = 0; i < bytes && value >= 0; i++) {
+        value = text[i] >= '0' && text[i] <= '9' ? value * 10 + (text[i] - '0') : -1;
+    }
+    return value;
 }
 
 /* --- Deadlines --- */
@@ -232,20 +230,10 @@ static uint64_t unit_ns(char unit)
 
 bool rpc_timeout_parse(const char *text, size_t bytes, uint32_t *out_ms)
 {
-    uint64_t value = 0;
-    uint64_t unit;
-    uint64_t ms;
+    int digits = bytes == 0 ? -1 : rpc_digits_parse(text, bytes - 1, 8);
+    uint64_t unit = digits < 0 ? 0 : unit_ns(text[bytes - 1]);
+    uint64_t value = (uint64_t)digits, ms;
 
-    if (bytes < 2 || bytes > 9) {
-        return false;
-    }
-    for (size_t i = 0; i < bytes - 1; i++) {
-        if (text[i] < '0' || text[i] > '9') {
-            return false;
-        }
-        value = value * 10 + (uint64_t)(text[i] - '0');
-    }
-    unit = unit_ns(text[bytes - 1]);
     if (unit == 0) {
         return false;
     }
@@ -276,18 +264,9 @@ size_t rpc_timeout_print(uint32_t ms, char out[RPC_TIMEOUT_TEXT_BYTES])
 
 enum alx_code rpc_code_parse(const char *text, size_t bytes)
 {
-    unsigned value = 0;
+    int value = rpc_digits_parse(text, bytes, 2);
 
-    if (bytes == 0 || bytes > 2) {
-        return ALX_UNKNOWN;
-    }
-    for (size_t i = 0; i < bytes; i++) {
-        if (text[i] < '0' || text[i] > '9') {
-            return ALX_UNKNOWN;
-        }
-        value = value * 10 + (unsigned)(text[i] - '0');
-    }
-    return value <= ALX_UNAUTHENTICATED ? (enum alx_code)value : ALX_UNKNOWN;
+    return value >= 0 && value <= ALX_UNAUTHENTICATED ? (enum alx_code)value : ALX_UNKNOWN;
 }
 
 const char *rpc_code_text(enum alx_code code)
@@ -340,17 +319,8 @@ size_t rpc_errno_print(const struct alx_error *err, char out[RPC_ERRNO_TEXT_BYTE
 
 int rpc_errno_parse(const char *text, size_t bytes)
 {
-    int value = 0;
+    int value = rpc_digits_parse(text, bytes, 3);
 
-    if (bytes == 0 || bytes > 3) {
-        return 0;
-    }
-    for (size_t i = 0; i < bytes; i++) {
-        if (text[i] < '0' || text[i] > '9') {
-            return 0;
-        }
-        value = value * 10 + (text[i] - '0');
-    }
     return is_forwarded_errno(value) ? value : 0;
 }
 

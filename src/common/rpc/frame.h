@@ -93,5 +93,7 @@ enum alx_code rpc_code_from_h2(uint32_t h2_error);
 
 /* "application/grpc", alone or followed by '+' or ';'. */
 bool rpc_content_type_is_grpc(const char *text, size_t bytes);
+/* Parse 1 to @digits_max (at most 9) decimal digits. Returns -1 for any other text. */
+int rpc_digits_parse(const char *text, size_t bytes, size_t digits_max);
 
 #endif

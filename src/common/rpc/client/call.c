@@ -267,13 +267,6 @@ static enum alx_code wait_for_call(struct waiting_call *call, const struct deadl
     return wait_done(call, 0) ? ALX_OK : code;
 }
 
-static void wait_cancelled(struct waiting_call *call)
-{
-    rpc_request_cancel(&call->request);
-    while (!wait_done(call, WATCH_MS)) {
-    }
-}
-
 enum alx_code call_unary(struct rpc_channel *channel, const struct deadline *deadline,
                          const struct call_peer *peer, const char *path,
                          const ProtobufCMessage *message,
@@ -308,7 +301,9 @@ enum alx_code call_unary(struct rpc_channel *channel, const struct deadline *dea
     rpc_channel_call(call.taken == NULL ? channel : call.taken, &call.request);
     code = wait_for_call(&call, deadline, peer, err);
     if (code != ALX_OK) {
-        wait_cancelled(&call);
+        rpc_request_cancel(&call.request);
+        while (!wait_done(&call, WATCH_MS)) {
+        }
     } else if (call.request.error.code != ALX_OK) {
         *err = call.request.error;
         code = err->code;

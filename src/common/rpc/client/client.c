@@ -271,37 +271,28 @@ void client_loop_close(struct client_loop *cl)
 
 /* --- Client --- */
 
+static int64_t clamp(int64_t value, int64_t min, int64_t max)
+{
+    return value < min ? min : value > max ? max : value;
+}
+
 static void read_group(const struct conf *conf, struct group_options *group,
                        const char *connections, const char *window, uint32_t window_default,
                        const char *message_max, const char *keepalive,
                        const char *keepalive_timeout)
 {
-    int64_t connections_max = conf_int(conf, connections);
     int64_t window_bytes = conf_is_set(conf, window) ? conf_bytes(conf, window) : 0;
     int64_t message_max_bytes = conf_bytes(conf, message_max);
     int64_t keepalive_ms = conf_ms(conf, keepalive);
     int64_t timeout_ms = conf_ms(conf, keepalive_timeout);
 
-    if (connections_max < 1) {
-        connections_max = 1;
-    }
-    if (connections_max > CONNECTIONS_PER_ADDRESS_MAX) {
-        connections_max = CONNECTIONS_PER_ADDRESS_MAX;
-    }
-    if (window_bytes <= 0) {
-        window_bytes = window_default;
-    }
-    if (window_bytes < WINDOW_MIN_BYTES) {
-        window_bytes = WINDOW_MIN_BYTES;
-    }
-    if (window_bytes > WINDOW_MAX_BYTES) {
-        window_bytes = WINDOW_MAX_BYTES;
-    }
     if (message_max_bytes <= 0 || message_max_bytes > UINT32_MAX) {
         message_max_bytes = UINT32_MAX;
     }
-    group->connections_max = (unsigned)connections_max;
-    group->window_bytes = (uint32_t)window_bytes;
+    group->connections_max =
+        (unsigned)clamp(conf_int(conf, connections), 1, CONNECTIONS_PER_ADDRESS_MAX);
+    group->window_bytes = (uint32_t)clamp(window_bytes > 0 ? window_bytes : window_default,
+                                          WINDOW_MIN_BYTES, WINDOW_MAX_BYTES);
     group->message_max_bytes = (size_t)message_max_bytes;
     /* Java's "never" is Long.MAX_VALUE. */
     group->keepalive_ms =

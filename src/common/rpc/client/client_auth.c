@@ -30,15 +30,6 @@ static struct auth_call *auth_of(struct call *call)
     return container_of(call, struct auth_call, call);
 }
 
-static void on_authenticated(struct rpc_channel *channel)
-{
-    struct auth_call *auth = channel->auth;
-
-    channel->auth_state = AUTH_DONE;
-    wheel_remove(&auth->call.deadline);
-    channel_pump(channel);
-}
-
 static enum alx_code handle_reply(struct auth_call *auth, struct rpc_bytes message,
                                   struct alx_error *err)
 {
@@ -57,7 +48,9 @@ static enum alx_code handle_reply(struct auth_call *auth, struct rpc_bytes messa
         return alx_fail(err, ALX_UNAUTHENTICATED, "the server requires more than SASL PLAIN");
     }
     if (channel != NULL && channel->auth_state == AUTH_RUNNING) {
-        on_authenticated(channel);
+        channel->auth_state = AUTH_DONE;
+        wheel_remove(&channel->auth->call.deadline);
+        channel_pump(channel);
     }
     return ALX_OK;
 }

@@ -245,12 +245,8 @@ static bool write_output(struct conn *conn)
 
 void conn_flush(struct conn *conn)
 {
-    if (conn->session != NULL) {
-        while (!conn->lost && session_fill_output(conn) && conn->piece_count > 0) {
-            if (!write_output(conn)) {
-                break;
-            }
-        }
+    while (conn->session != NULL && !conn->lost && session_fill_output(conn) &&
+           conn->piece_count > 0 && write_output(conn)) {
     }
     if (conn->lost) {
         conn_close(conn, &conn->loss);

@@ -52,15 +52,6 @@ static void poll_closed(uv_handle_t *handle)
     free(container_of(handle, struct conn_poll, handle));
 }
 
-static void poll_close(struct conn *conn)
-{
-    if (conn->poll != NULL) {
-        conn->poll->conn = NULL;
-        uv_close((uv_handle_t *)&conn->poll->handle, poll_closed);
-        conn->poll = NULL;
-    }
-}
-
 void conn_poll_set(struct conn *conn, int events)
 {
     int rc;
@@ -76,7 +67,11 @@ void conn_poll_set(struct conn *conn, int events)
 
 static void close_socket(struct conn *conn)
 {
-    poll_close(conn);
+    if (conn->poll != NULL) {
+        conn->poll->conn = NULL;
+        uv_close((uv_handle_t *)&conn->poll->handle, poll_closed);
+        conn->poll = NULL;
+    }
     if (conn->fd >= 0) {
         (void)close(conn->fd); /* the socket is abandoned anyway */
         conn->fd = -1;
@@ -230,38 +225,13 @@ static void on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *
     client_loop_end_turn(cl);
 }
 
-static void connect_unix(struct conn *conn, const char *path)
+/* Connect to an address that needs no lookup in libuv's small thread pool. */
+static void connect_directly(struct conn *conn, int family, const void *address, socklen_t bytes)
 {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-
     conn->state = CONN_CONNECTING;
-    memcpy(address.sun_path, path, strlen(path) + 1); /* rpc_channel_new() checked the length */
-    if (!connect_address(conn, AF_UNIX, (const struct sockaddr *)&address, sizeof(address))) {
+    if (!connect_address(conn, family, address, bytes)) {
         dial_failed(conn);
     }
-}
-
-/* Connect to a numeric address without using libuv's small thread pool for a lookup. Returns false
- * if @host is a name. */
-static bool connect_numeric(struct conn *conn, const char *host, uint16_t port)
-{
-    struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(port)};
-    struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(port)};
-    bool connecting;
-
-    if (inet_pton(AF_INET, host, &v4.sin_addr) == 1) {
-        conn->state = CONN_CONNECTING;
-        connecting = connect_address(conn, AF_INET, (const struct sockaddr *)&v4, sizeof(v4));
-    } else if (inet_pton(AF_INET6, host, &v6.sin6_addr) == 1) {
-        conn->state = CONN_CONNECTING;
-        connecting = connect_address(conn, AF_INET6, (const struct sockaddr *)&v6, sizeof(v6));
-    } else {
-        return false;
-    }
-    if (!connecting) {
-        dial_failed(conn);
-    }
-    return true;
 }
 
 static void connect_name(struct conn *conn, const char *host, uint16_t port)
@@ -326,6 +296,9 @@ void conn_dial(struct endpoint *endpoint)
 {
     struct client_loop *cl = endpoint->loop;
     struct conn *conn = conn_new(endpoint);
+    struct sockaddr_un local = {.sun_family = AF_UNIX};
+    struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(endpoint->port)};
+    struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(endpoint->port)};
 
     if (conn == NULL) {
         struct alx_error err = {0};
@@ -339,8 +312,14 @@ void conn_dial(struct endpoint *endpoint)
     }
     wheel_add(&cl->wheel, &conn->timer, client_loop_now_ms(cl) + cl->client->dial_timeout_ms);
     if (endpoint->unix_path != NULL) {
-        connect_unix(conn, endpoint->unix_path);
-    } else if (!connect_numeric(conn, endpoint->host, endpoint->port)) {
+        /* rpc_channel_new() checked the length */
+        (void)strcpy(local.sun_path, endpoint->unix_path);
+        connect_directly(conn, AF_UNIX, &local, sizeof(local));
+    } else if (inet_pton(AF_INET, endpoint->host, &v4.sin_addr) == 1) {
+        connect_directly(conn, AF_INET, &v4, sizeof(v4));
+    } else if (inet_pton(AF_INET6, endpoint->host, &v6.sin6_addr) == 1) {
+        connect_directly(conn, AF_INET6, &v6, sizeof(v6));
+    } else {
         connect_name(conn, endpoint->host, endpoint->port);
     }
 }

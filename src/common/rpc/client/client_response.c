@@ -11,27 +11,12 @@ static bool equals(const uint8_t *name, size_t bytes, const char *text)
     return bytes == strlen(text) && memcmp(name, text, bytes) == 0;
 }
 
-static int parse_http_status(const uint8_t *value, size_t bytes)
-{
-    int status = 0;
-
-    if (bytes != 3) {
-        return -1;
-    }
-    for (size_t i = 0; i < bytes; i++) {
-        if (value[i] < '0' || value[i] > '9') {
-            return -1;
-        }
-        status = status * 10 + (value[i] - '0');
-    }
-    return status;
-}
-
 void rpc_response_header(struct rpc_response *response, const uint8_t *name, size_t name_bytes,
                          const uint8_t *value, size_t value_bytes, struct alx_error *err)
 {
     if (equals(name, name_bytes, ":status")) {
-        response->http_status = parse_http_status(value, value_bytes);
+        response->http_status =
+            value_bytes == 3 ? rpc_digits_parse((const char *)value, value_bytes, 3) : -1;
     } else if (equals(name, name_bytes, "content-type")) {
         response->grpc_content = rpc_content_type_is_grpc((const char *)value, value_bytes);
     } else if (equals(name, name_bytes, "grpc-status")) {

@@ -252,15 +252,6 @@ static void stream_free(struct rpc_stream *stream)
     free(stream);
 }
 
-static void close_run(struct rpc_stream *stream)
-{
-    if (stream->started && !stream->call.ended) {
-        (void)alx_fail(&stream->status, ALX_CANCELLED, "closed by the caller");
-        call_end(&stream->call, NGHTTP2_CANCEL);
-    }
-    stream_free(stream);
-}
-
 static void kick_run(struct rpc_op *op)
 {
     struct rpc_stream *stream = container_of(op, struct rpc_stream, kick);
@@ -278,7 +269,11 @@ static void kick_run(struct rpc_op *op)
     credit = inflow_take_credit(&stream->in);
     unlock_stream(stream);
     if (closed) {
-        close_run(stream);
+        if (stream->started && !call->ended) {
+            (void)alx_fail(&stream->status, ALX_CANCELLED, "closed by the caller");
+            call_end(call, NGHTTP2_CANCEL);
+        }
+        stream_free(stream);
         return;
     }
     if (!stream->started) {

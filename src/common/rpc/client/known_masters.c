@@ -36,9 +36,7 @@ bool known_masters_read(struct rpc_bytes reply, struct known_masters *out)
         alluxd__master__get_master_reply__unpack(NULL, reply.length_bytes, reply.data);
     bool good = wire != NULL && parse_members(wire, out);
 
-    if (wire != NULL) {
-        protobuf_c_message_free_unpacked(&wire->base, NULL);
-    }
+    alluxd__master__get_master_reply__free_unpacked(wire, NULL); /* NULL is a no-op */
     return good;
 }
 

@@ -102,23 +102,13 @@ bool master_link_add(struct master_link *link, const struct conf_master *at)
     return added;
 }
 
-static enum alx_code add_addresses(struct master_link *link, struct alx_error *err)
-{
-    struct conf_master masters[CONF_MASTERS_MAX];
-    size_t count = 0;
-    enum alx_code code = conf_masters(link->conf, masters, &count, err);
-
-    for (size_t i = 0; i < count && code == ALX_OK; i++) {
-        code = add_address(link, &masters[i], err);
-    }
-    return code;
-}
-
 enum alx_code master_link_open(const struct conf *conf, struct rpc_client *client,
                                const struct master_patience *patience,
                                struct master_link **out_link, struct alx_error *err)
 {
     struct master_link *link = calloc(1, sizeof(*link));
+    struct conf_master masters[CONF_MASTERS_MAX];
+    size_t count = 0;
     enum alx_code code;
 
     if (link == NULL) {
@@ -131,7 +121,10 @@ enum alx_code master_link_open(const struct conf *conf, struct rpc_client *clien
     }
     (void)pthread_mutex_init(&link->find_lock, NULL);
     (void)pthread_mutex_init(&link->add_lock, NULL);
-    code = add_addresses(link, err);
+    code = conf_masters(conf, masters, &count, err);
+    for (size_t i = 0; i < count && code == ALX_OK; i++) {
+        code = add_address(link, &masters[i], err);
+    }
     if (code != ALX_OK) {
         master_link_close(link);
         return code;

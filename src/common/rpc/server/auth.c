@@ -60,20 +60,6 @@ struct auth_channel {
 
 /* --- Channels --- */
 
-static struct auth_channel *channel_new(struct rpc_auth *auth, struct rpc_call *stream,
-                                        size_t text_bytes)
-{
-    struct auth_channel *channel = calloc(1, sizeof(*channel) + text_bytes);
-
-    if (channel != NULL) {
-        channel->auth = auth;
-        channel->stream = stream;
-        atomic_init(&channel->refs, 1);
-        (void)pthread_mutex_init(&channel->lock, NULL); /* never fails on Linux */
-    }
-    return channel;
-}
-
 void auth_channel_ref(struct auth_channel *channel)
 {
     atomic_fetch_add_explicit(&channel->refs, 1, memory_order_relaxed);
@@ -373,10 +359,14 @@ static enum alx_code open_channel(struct rpc_auth *auth, struct rpc_call *call,
     if (check_message(wire, err) != ALX_OK) {
         return err->code;
     }
-    channel = channel_new(auth, call, wire->message.len + 1);
+    channel = calloc(1, sizeof(*channel) + wire->message.len + 1);
     if (channel == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no memory for a channel: try again later");
     }
+    channel->auth = auth;
+    channel->stream = call;
+    atomic_init(&channel->refs, 1);
+    (void)pthread_mutex_init(&channel->lock, NULL); /* never fails on Linux */
     memcpy(channel->id, wire->clientid, AUTH_CHANNEL_ID_BYTES);
     if (auth_plain_parse(wire->message.data, wire->message.len, channel->texts, &channel->plain,
                          err) != ALX_OK) {

@@ -2,6 +2,7 @@
  *
  * The client sends the effective user (authzid) and the authenticating user (authcid). They differ
  * when a service acts for its users, in which case the rules for the service's name apply. */
+#include <ctype.h>
 #include <grp.h>
 #include <pwd.h>
 #include <stdio.h>
@@ -38,11 +39,8 @@ enum alx_code auth_plain_parse(const uint8_t *data, size_t bytes, char *buffer,
     buffer[bytes] = '\0';
     plain.authzid = buffer;
     plain.authcid = plain.authzid + strlen(plain.authzid) + 1;
-    if (plain.authcid > end) {
-        return alx_fail(err, ALX_UNAUTHENTICATED,
-                        FAILED "the message is not user, user and password");
-    }
-    plain.password = plain.authcid + strlen(plain.authcid) + 1;
+    plain.password =
+        plain.authcid > end ? plain.authcid : plain.authcid + strlen(plain.authcid) + 1;
     if (plain.password > end) {
         return alx_fail(err, ALX_UNAUTHENTICATED,
                         FAILED "the message is not user, user and password");
@@ -74,10 +72,8 @@ bool auth_channel_id_valid(const char *id, size_t bytes)
     }
     for (size_t i = 0; i < bytes; i++) {
         bool dash = i == 8 || i == 13 || i == 18 || i == 23;
-        bool hex = (id[i] >= '0' && id[i] <= '9') || (id[i] >= 'a' && id[i] <= 'f') ||
-                   (id[i] >= 'A' && id[i] <= 'F');
 
-        if (dash ? id[i] != '-' : !hex) {
+        if (dash ? id[i] != '-' : !isxdigit((unsigned char)id[i])) {
             return false;
         }
     }

@@ -132,17 +132,6 @@ struct server_method *server_find(const struct rpc_server *server, const char *p
     return map_get_text(&server->methods, path, bytes);
 }
 
-static void free_methods(struct rpc_server *server)
-{
-    struct map_slot slot;
-    size_t cursor = 0;
-
-    while (map_next(&server->methods, &cursor, &slot)) {
-        free(slot.value);
-    }
-    map_deinit(&server->methods);
-}
-
 /* --- Rejecting calls --- */
 
 void rpc_server_set_unavailable(struct rpc_server *server, const char *reason,
@@ -333,11 +322,16 @@ void rpc_server_stop(struct rpc_server *server, uint32_t grace_ms)
 
 void rpc_server_free(struct rpc_server *server)
 {
+    struct map_slot slot;
+
     if (server == NULL) {
         return;
     }
     rpc_server_stop(server, 0);
-    free_methods(server);
+    for (size_t cursor = 0; map_next(&server->methods, &cursor, &slot);) {
+        free(slot.value);
+    }
+    map_deinit(&server->methods);
     nghttp2_session_callbacks_del(server->callbacks);
     nghttp2_option_del(server->h2_options);
     free(server->loops);

@@ -292,12 +292,6 @@ static void end_call(struct rpc_call *call, const struct server_status *status)
     server_connection_dirty(call->connection);
 }
 
-static void end_with(struct rpc_call *call, enum alx_code code, const char *text)
-{
-    end_call(call,
-             &(struct server_status){.code = code, .text = strdup(text)}); /* no memory: no text */
-}
-
 /* --- Cancelling --- */
 
 static void notify_cancel(struct rpc_call *call)
@@ -376,7 +370,8 @@ static void fail_short_file(struct rpc_call *call)
         return; /* keep the existing error */
     }
     call->ended = false; /* finished, but the status was not sent yet */
-    end_with(call, ALX_DATA_LOSS, "the cached file is shorter than expected: read it again");
+    char *text = strdup("the cached file is shorter than expected: read it again"); /* or none */
+    end_call(call, &(struct server_status){.code = ALX_DATA_LOSS, .text = text});
     call->cancel_due = true;
     add_event(call);
 }

@@ -226,9 +226,7 @@ static void close_calls(struct server_connection *connection)
     struct list_node left, *node;
 
     list_init(&left);
-    while ((node = list_pop_front(&connection->calls)) != NULL) {
-        list_push_back(&left, node);
-    }
+    list_splice_back(&left, &connection->calls);
     while ((node = list_pop_front(&left)) != NULL) {
         list_push_back(&connection->calls, node);
         server_call_stream_closed(container_of(node, struct rpc_call, link));
@@ -382,10 +380,7 @@ static bool write_frames(struct server_connection *connection)
             return false;
         }
         more = connection->wire_full || !server_wire_ready(wire);
-        if (!write_wire(connection, wire)) {
-            return false;
-        }
-        if (!more) {
+        if (!write_wire(connection, wire) || !more) {
             return false;
         }
     }

@@ -66,9 +66,11 @@ static void refuse_connection(struct rpc_server *server, int fd)
 void server_adopt(struct rpc_server *server, int fd)
 {
     struct server_loop *best = &server->loops[0];
-    struct handover *handover;
+    bool admitted =
+        atomic_fetch_add(&server->connection_count, 1) < server->options.connections_max;
+    struct handover *handover = admitted ? malloc(sizeof(*handover)) : NULL;
 
-    if (atomic_fetch_add(&server->connection_count, 1) >= server->options.connections_max) {
+    if (handover == NULL) {
         atomic_fetch_sub(&server->connection_count, 1);
         refuse_connection(server, fd);
         return;
@@ -78,12 +80,6 @@ void server_adopt(struct rpc_server *server, int fd)
             atomic_load(&best->connection_count)) {
             best = &server->loops[i];
         }
-    }
-    handover = malloc(sizeof(*handover));
-    if (handover == NULL) {
-        atomic_fetch_sub(&server->connection_count, 1);
-        refuse_connection(server, fd);
-        return;
     }
     atomic_fetch_add(&best->connection_count, 1);
     *handover = (struct handover){.task.run = run_handover, .loop = best, .fd = fd};
