@@ -16,8 +16,9 @@ struct axis {
     bool logarithmic;
 };
 
-void chart_write_text(FILE *out, const char *text)
+void chart_write_text(FILE *out, const char *before, const char *text, const char *after)
 {
+    (void)fputs(before, out);
     for (; *text != '\0'; text++) {
         switch (*text) {
         case '<':
@@ -33,6 +34,7 @@ void chart_write_text(FILE *out, const char *text)
             (void)fputc(*text, out);
         }
     }
+    (void)fputs(after, out);
 }
 
 static double part_of(const struct axis *axis, double value)
@@ -133,8 +135,7 @@ static void write_axes(FILE *out, const struct chart *chart, const struct axis *
     }
     (void)fprintf(out, "<text x=\"%.0f\" y=\"%.0f\" text-anchor=\"middle\">", (LEFT + WIDTH) / 2,
                   HEIGHT - 6);
-    chart_write_text(out, chart->x_title);
-    (void)fprintf(out, "</text>\n");
+    chart_write_text(out, "", chart->x_title, "</text>\n");
 }
 
 void chart_write_lines(FILE *out, const struct chart *chart)
@@ -144,10 +145,8 @@ void chart_write_lines(FILE *out, const struct chart *chart)
     if (!compute_axes(chart, &x, &y)) {
         return;
     }
-    (void)fputs("<figure><figcaption>", out);
-    chart_write_text(out, chart->title);
-    (void)fputs(" <span>", out);
-    chart_write_text(out, chart->y_title);
+    chart_write_text(out, "<figure><figcaption>", chart->title, " <span>");
+    chart_write_text(out, "", chart->y_title, "");
     (void)fprintf(out, "</span></figcaption>\n<svg viewBox=\"0 0 %.0f %.0f\" role=\"img\">\n",
                   WIDTH, HEIGHT);
     write_axes(out, chart, &x, &y);
@@ -163,16 +162,13 @@ void chart_write_lines(FILE *out, const struct chart *chart)
                 separator = " ";
             }
         }
-        (void)fputs("\"><title>", out);
-        chart_write_text(out, series->name);
-        (void)fputs("</title></polyline>\n", out);
+        chart_write_text(out, "\"><title>", series->name, "</title></polyline>\n");
         write_points(out, chart, s, &x, &y);
     }
     (void)fputs("</svg>\n<ul class=\"legend\">", out);
     for (size_t s = 0; s < chart->series_count; s++) {
         (void)fprintf(out, "<li class=\"c%zu\">", s % CHART_COLOURS);
-        chart_write_text(out, chart->series[s].name);
-        (void)fputs("</li>", out);
+        chart_write_text(out, "", chart->series[s].name, "</li>");
     }
     (void)fputs("</ul></figure>\n", out);
 }
@@ -185,12 +181,9 @@ void chart_write_bars(FILE *out, const char *title, const char *const *names, co
     for (size_t i = 0; i < count; i++) {
         max = fmax(max, values[i]);
     }
-    (void)fputs("<figure><figcaption>", out);
-    chart_write_text(out, title);
-    (void)fputs("</figcaption>\n<table class=\"bars\">\n", out);
+    chart_write_text(out, "<figure><figcaption>", title, "</figcaption>\n<table class=\"bars\">\n");
     for (size_t i = 0; i < count; i++) {
-        (void)fputs("<tr><th>", out);
-        chart_write_text(out, names[i]);
+        chart_write_text(out, "<tr><th>", names[i], "");
         (void)fprintf(
             out, "</th><td><i class=\"c%zu\" style=\"width:%.1f%%\"></i></td><td>%.5g</td></tr>\n",
             i % CHART_COLOURS, max > 0 ? fmax(values[i], 0) / max * 100 : 0, values[i]);

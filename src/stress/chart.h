@@ -29,7 +29,7 @@ void chart_write_lines(FILE *out, const struct chart *chart);
 void chart_write_bars(FILE *out, const char *title, const char *const *names, const double *values,
                       size_t count);
 
-/* Write @text, escaped for HTML. */
-void chart_write_text(FILE *out, const char *text);
+/* Write @text, escaped for HTML, between the markup @before and @after. */
+void chart_write_text(FILE *out, const char *before, const char *text, const char *after);
 
 #endif

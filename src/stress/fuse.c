@@ -198,29 +198,25 @@ static enum alx_code prepare(struct stress *stress, struct alx_error *err)
 
 static enum alx_code run_fuse(struct stress *stress, json_t *task, struct alx_error *err)
 {
-    struct fuse_run *run = calloc(1, sizeof(*run));
-    enum alx_code code = run != NULL ? setup_run(stress, run, err)
-                                     : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
+    struct fuse_run run = {0};
+    enum alx_code code = setup_run(stress, &run, err);
 
     if (code == ALX_OK) {
-        code = io_run(&run->io, (int64_t)run->threads, err);
+        code = io_run(&run.io, (int64_t)run.threads, err);
     }
     if (code == ALX_OK) {
-        int64_t ms = run->io.load.end_ms - run->io.load.record_start_ms;
-        int64_t bytes = (int64_t)run->io.load.byte_total;
+        int64_t ms = run.io.load.end_ms - run.io.load.record_start_ms;
+        int64_t bytes = (int64_t)run.io.load.byte_total;
 
         json_object_set_new(task, "iobytes", json_integer(bytes));
         json_object_set_new(task, "iombps", json_real(stress_mbps(bytes, ms)));
-        stress_put_times(task, &run->io.load);
+        stress_put_times(task, &run.io.load);
     }
-    if (run != NULL) {
-        for (uint64_t i = 0; i < run->host_count; i++) {
-            free(run->hosts[i]);
-        }
-        free(run->hosts);
-        io_close(&run->io);
+    for (uint64_t i = 0; i < run.host_count; i++) {
+        free(run.hosts[i]);
     }
-    free(run);
+    free(run.hosts);
+    io_close(&run.io);
     return code;
 }
 

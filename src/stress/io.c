@@ -77,51 +77,34 @@ static enum alx_code begin_range(struct io *io, unsigned index, struct alx_error
                       : target_open_file(target, range.path, &thread->file, err);
 }
 
-static enum alx_code write_step(struct io *io, struct io_thread *thread, uint64_t *out_bytes,
-                                struct alx_error *err)
-{
-    uint64_t left = thread->range.to - thread->at;
-    size_t bytes = left < io->content.buffer_bytes ? (size_t)left : io->content.buffer_bytes;
-
-    if (target_write(thread->file, io->content.data, bytes, err) != ALX_OK) {
-        return err->code;
-    }
-    thread->at += bytes;
-    *out_bytes = bytes;
-    return thread->at < thread->range.to ? ALX_OK : close_file(thread, err);
-}
-
-static enum alx_code read_step(struct io *io, struct io_thread *thread, uint64_t *out_bytes,
-                               struct alx_error *err)
-{
-    uint64_t left = thread->range.to - thread->at;
-    size_t bytes = left < io->content.buffer_bytes ? (size_t)left : io->content.buffer_bytes, got;
-
-    if (target_read(thread->file, thread->buffer, bytes, thread->at, &got, err) != ALX_OK) {
-        return err->code;
-    }
-    if (got == 0 && thread->at == thread->range.from && io->file_bytes > 0) {
-        return alx_fail(err, ALX_FAILED_PRECONDITION, "%s has no byte %llu: is --file-size right?",
-                        thread->range.path, (unsigned long long)thread->at);
-    }
-    thread->at = got < bytes ? thread->range.to : thread->at + got;
-    *out_bytes = got;
-    return ALX_OK;
-}
-
 static enum alx_code step(struct load *load, unsigned index, uint64_t number, uint64_t *out_bytes,
                           struct alx_error *err)
 {
     struct io *io = container_of(load, struct io, load);
     struct io_thread *thread = &io->threads[index];
+    size_t bytes, got;
+    uint64_t left;
 
     (void)number;
     if ((thread->file == NULL || thread->at >= thread->range.to) &&
         begin_range(io, index, err) != ALX_OK) {
         return err->code;
     }
-    return io->writes ? write_step(io, thread, out_bytes, err)
-                      : read_step(io, thread, out_bytes, err);
+    left = thread->range.to - thread->at;
+    bytes = left < io->content.buffer_bytes ? (size_t)left : io->content.buffer_bytes;
+    got = bytes;
+    if ((io->writes
+             ? target_write(thread->file, io->content.data, bytes, err)
+             : target_read(thread->file, thread->buffer, bytes, thread->at, &got, err)) != ALX_OK) {
+        return err->code;
+    }
+    if (!io->writes && got == 0 && thread->at == thread->range.from && io->file_bytes > 0) {
+        return alx_fail(err, ALX_FAILED_PRECONDITION, "%s has no byte %llu: is --file-size right?",
+                        thread->range.path, (unsigned long long)thread->at);
+    }
+    thread->at = got < bytes ? thread->range.to : thread->at + got;
+    *out_bytes = got;
+    return io->writes && thread->at >= thread->range.to ? close_file(thread, err) : ALX_OK;
 }
 
 /* --- The run --- */

@@ -392,27 +392,23 @@ static enum alx_code setup_run(struct stress *stress, struct master_run *run, st
 
 static enum alx_code run_master(struct stress *stress, json_t *task, struct alx_error *err)
 {
-    struct master_run *run = calloc(1, sizeof(*run));
-    enum alx_code code = run == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
-                                     : setup_run(stress, run, err);
+    struct master_run run = {0};
+    enum alx_code code = setup_run(stress, &run, err);
 
     if (code == ALX_OK) {
-        code = load_run(&run->load, err);
+        code = load_run(&run.load, err);
     }
     if (code == ALX_OK) {
-        json_object_set_new(task, "statistics", stress_latency_json(&run->load));
+        json_object_set_new(task, "statistics", stress_latency_json(&run.load));
         json_object_set_new(task, "statisticsPerMethod", json_object());
         json_object_set_new(task, "durationMs",
-                            json_integer(run->load.end_ms - run->load.record_start_ms));
-        stress_put_times(task, &run->load);
+                            json_integer(run.load.end_ms - run.load.record_start_ms));
+        stress_put_times(task, &run.load);
     }
-    if (run != NULL) {
-        master_calls_close(run->calls);
-        targets_close(&run->targets);
-        free(run->content.data);
-        json_decref(run->load.errors);
-    }
-    free(run);
+    master_calls_close(run.calls);
+    targets_close(&run.targets);
+    free(run.content.data);
+    json_decref(run.load.errors);
     return code;
 }
 

@@ -21,8 +21,8 @@ struct lane {
     unsigned index;
     uint64_t number;
     const enum master_call *next;
-    unsigned repeats; /* retries of the current RPC */
-    uint8_t message[2 * PATH_BUFFER_BYTES + 256];
+    unsigned repeats;                             /* retries of the current RPC */
+    uint8_t message[2 * PATH_BUFFER_BYTES + 256]; /* a request has at most two paths */
 };
 
 /* Each client has one connection and one thread. */
@@ -41,11 +41,6 @@ struct master_calls {
 
 /* --- Messages --- */
 
-static size_t pack(struct lane *lane, const ProtobufCMessage *message)
-{
-    return protobuf_c_message_pack(message, lane->message); /* at most two paths, so it fits */
-}
-
 static size_t pack_create(struct lane *lane, char *path)
 {
     Alluxio__Grpc__File__CreateFilePRequest request =
@@ -59,7 +54,7 @@ static size_t pack_create(struct lane *lane, char *path)
     options.writetype = lane->calls->write_type;
     request.path = path;
     request.options = &options;
-    return pack(lane, &request.base);
+    return protobuf_c_message_pack(&request.base, lane->message);
 }
 
 static size_t pack_complete(struct lane *lane, char *path)
@@ -76,7 +71,7 @@ static size_t pack_complete(struct lane *lane, char *path)
     }
     request.path = path;
     request.options = &options;
-    return pack(lane, &request.base);
+    return protobuf_c_message_pack(&request.base, lane->message);
 }
 
 static size_t pack_mkdir(struct lane *lane, char *path)
@@ -91,7 +86,7 @@ static size_t pack_mkdir(struct lane *lane, char *path)
     options.writetype = lane->calls->write_type;
     request.path = path;
     request.options = &options;
-    return pack(lane, &request.base);
+    return protobuf_c_message_pack(&request.base, lane->message);
 }
 
 /* Pack a GetStatus, ListStatusPartial or Remove request. The path is field 1 in all three, and no
@@ -101,7 +96,7 @@ static size_t pack_path(struct lane *lane, char *path)
     Alluxio__Grpc__File__GetStatusPRequest request = ALLUXIO__GRPC__FILE__GET_STATUS_PREQUEST__INIT;
 
     request.path = path;
-    return pack(lane, &request.base);
+    return protobuf_c_message_pack(&request.base, lane->message);
 }
 
 static size_t pack_chmod(struct lane *lane, char *path)
@@ -116,7 +111,7 @@ static size_t pack_chmod(struct lane *lane, char *path)
     options.mode = &mode;
     request.path = path;
     request.options = &options;
-    return pack(lane, &request.base);
+    return protobuf_c_message_pack(&request.base, lane->message);
 }
 
 static size_t pack_rename(struct lane *lane, char *path)
@@ -127,7 +122,7 @@ static size_t pack_rename(struct lane *lane, char *path)
     (void)snprintf(to, sizeof(to), "%s-renamed", path);
     request.path = path;
     request.dstpath = to;
-    return pack(lane, &request.base);
+    return protobuf_c_message_pack(&request.base, lane->message);
 }
 
 static const struct {

@@ -34,6 +34,21 @@ static bool parse_count(const char *text, int64_t min, int64_t *out)
     return end != text && *end == '\0' && errno == 0 && *out >= min;
 }
 
+/* Parse a value of kind COUNT, NUMBER, BYTES or MS. */
+static bool parse_number(enum param_kind kind, const char *text, int64_t *out)
+{
+    struct alx_error ignored; /* set_value() has its own message */
+
+    if (kind == PARAM_BYTES || kind == PARAM_MS) {
+        enum alx_code code = kind == PARAM_MS ? conf_parse_ms(text, out, &ignored)
+                                              : conf_parse_bytes(text, out, &ignored);
+
+        return code == ALX_OK && *out >= 0;
+    }
+    ALX_ASSERT(kind == PARAM_COUNT || kind == PARAM_NUMBER);
+    return parse_count(text, kind == PARAM_COUNT ? 0 : INT64_MIN, out);
+}
+
 static bool are_counts(const char *text)
 {
     const char *at = text, *word;
@@ -42,12 +57,8 @@ static bool are_counts(const char *text)
     size_t bytes;
 
     while ((word = next_word(&at, ',', &bytes)) != NULL) {
-        if (bytes >= sizeof(one)) {
-            return false;
-        }
-        memcpy(one, word, bytes);
-        one[bytes] = '\0';
-        if (!parse_count(one, 1, &number)) {
+        (void)snprintf(one, sizeof(one), "%.*s", (int)bytes, word);
+        if (bytes >= sizeof(one) || !parse_count(one, 1, &number)) {
             return false;
         }
     }
@@ -95,19 +106,15 @@ static enum alx_code set_value(struct params *params, const struct param *param,
     switch (param->kind) {
     case PARAM_COUNT:
     case PARAM_NUMBER:
-        fits = parse_count(value, param->kind == PARAM_COUNT ? 0 : INT64_MIN, &number);
+    case PARAM_BYTES:
+    case PARAM_MS:
+        fits = parse_number(param->kind, value, &number);
         break;
     case PARAM_COUNTS:
         fits = are_counts(value);
         break;
     case PARAM_TIERS:
         fits = are_tiers(value);
-        break;
-    case PARAM_BYTES:
-        fits = conf_parse_bytes(value, &number, err) == ALX_OK && number >= 0;
-        break;
-    case PARAM_MS:
-        fits = conf_parse_ms(value, &number, err) == ALX_OK && number >= 0;
         break;
     case PARAM_CHOICE:
     case PARAM_WORD:
@@ -274,17 +281,9 @@ int64_t params_number(const struct params *params, const char *flag)
 {
     size_t i = index_of(params, flag);
     int64_t number = 0;
-    struct alx_error ignored; /* validated by set_value() */
 
     ALX_ASSERT(params->values[i] != NULL);
-    if (params->all[i].kind == PARAM_BYTES) {
-        (void)!conf_parse_bytes(params->values[i], &number, &ignored);
-    } else if (params->all[i].kind == PARAM_MS) {
-        (void)!conf_parse_ms(params->values[i], &number, &ignored);
-    } else {
-        ALX_ASSERT(params->all[i].kind == PARAM_COUNT || params->all[i].kind == PARAM_NUMBER);
-        (void)parse_count(params->values[i], INT64_MIN, &number);
-    }
+    (void)parse_number(params->all[i].kind, params->values[i], &number); /* validated when set */
     return number;
 }
 
@@ -342,28 +341,25 @@ static json_t *enum_json(const char *text)
     return json_stringn(out, used);
 }
 
-static json_t *counts_json(const char *text)
+/* Convert the validated counts at *at, and advance it to the next tier or the end. */
+static json_t *counts_json(const char **at)
 {
     json_t *list = json_array();
-    const char *word;
-    size_t bytes;
+    char *end;
 
-    while ((word = next_word(&text, ',', &bytes)) != NULL) {
-        json_array_append_new(list, json_integer(strtoll(word, NULL, 10)));
-    }
+    do {
+        json_array_append_new(list, json_integer(strtoll(*at, &end, 10)));
+        *at = end + (*end != '\0');
+    } while (*end == ',');
     return list;
 }
 
 static json_t *tiers_json(const char *text)
 {
     json_t *tiers = json_object();
-    const char *word;
-    char one[1024];
-    size_t bytes;
 
-    for (size_t i = 0; i < PARAM_TIERS_MAX && (word = next_word(&text, ';', &bytes)) != NULL; i++) {
-        (void)snprintf(one, sizeof(one), "%.*s", (int)bytes, word);
-        json_object_set_new(tiers, param_tier_names[i], counts_json(one));
+    for (size_t i = 0; i < PARAM_TIERS_MAX && *text != '\0'; i++) {
+        json_object_set_new(tiers, param_tier_names[i], counts_json(&text));
     }
     return tiers;
 }
@@ -397,7 +393,7 @@ static json_t *value_json(const struct params *params, size_t i)
     case PARAM_NUMBER:
         return value != NULL ? json_integer(strtoll(value, NULL, 10)) : json_null();
     case PARAM_COUNTS:
-        return counts_json(value);
+        return counts_json(&value);
     case PARAM_TIERS:
         return tiers_json(value);
     case PARAM_CHOICE:

@@ -212,11 +212,9 @@ static void write_errors(FILE *out, const struct run *run, const json_t *json)
         }
         json_array_foreach(value, i, error)
         {
-            (void)fputs("<p>", out);
-            chart_write_text(out, run->name);
-            (void)fputs(": ", out);
-            chart_write_text(out, json_is_string(error) ? json_string_value(error) : "");
-            (void)fputs("</p>\n", out);
+            chart_write_text(out, "<p>", run->name, ": ");
+            chart_write_text(out, "", json_is_string(error) ? json_string_value(error) : "",
+                             "</p>\n");
         }
     }
 }
@@ -237,8 +235,7 @@ static void write_parameters(FILE *out, const struct report *report)
         if (member[0] == 'm' && member[1] != '\0' && is_same(report, member, value) &&
             json_string_length(value) + !json_is_string(value) > 0 && !json_is_object(value)) {
             add_parameter(text, member, value);
-            chart_write_text(out, text);
-            (void)fputs(" &ensp; ", out);
+            chart_write_text(out, "", text, " &ensp; ");
         }
     }
     (void)fputs("</p>\n", out);
@@ -254,9 +251,7 @@ static void write_section(FILE *out, struct report *report)
 
     (void)snprintf(title, sizeof(title), "%.*s", end != NULL ? (int)(end - name) : 200, name);
     name_runs(report);
-    (void)fputs("<h2>", out);
-    chart_write_text(out, title);
-    (void)fputs("</h2>\n", out);
+    chart_write_text(out, "<h2>", title, "</h2>\n");
     write_parameters(out, report);
     write_bars(out, report, "Maximum throughput, operations per second", NULL, "maxThroughput");
     if (json_object_get(report->all[0].result, "statistics") != NULL) {
@@ -358,31 +353,27 @@ enum alx_code stress_report(int argc, char **argv, struct alx_error *err)
     struct params params = {.all = report_params,
                             .count = sizeof(report_params) / sizeof(report_params[0])};
     struct params *const sets[] = {&params};
-    struct report *report = calloc(1, sizeof(*report));
+    struct report report = {.count = 0};
     enum alx_code code = params_parse(argc, argv, sets, 1, err);
     const char *output;
     FILE *out;
 
-    if (code == ALX_OK && report == NULL) {
-        code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    }
     if (code == ALX_OK) {
-        code = read_results(&params, report, err);
+        code = read_results(&params, &report, err);
     }
     if (code == ALX_OK) {
         output = params_text(&params, "output");
         out = fopen(output, "we");
         if (out != NULL) {
-            write_page(out, report);
+            write_page(out, &report);
         }
         if (out == NULL || (ferror(out) | fclose(out)) != 0) {
             code = alx_from_errno(err, errno, "writing %s", output);
         }
     }
-    for (size_t i = 0; report != NULL && i < report->count; i++) {
-        json_decref(report->all[i].result);
+    for (size_t i = 0; i < report.count; i++) {
+        json_decref(report.all[i].result);
     }
-    free(report);
     params_free(&params);
     return code;
 }

@@ -6,13 +6,13 @@
 #include "alluxio/block_master.pb-c.h"
 #include "alluxio/file_system_master.pb-c.h"
 #include "client/private_api.h"
-#include "client/status/client_conf.h"
 #include "common/base/ids.h"
 #include "common/base/list.h"
 #include "common/base/messages.h"
 #include "common/base/path.h"
 #include "common/rpc/client/master_link.h"
 #include "stress/stress.h"
+#include "stress/target.h"
 
 #define RPC_PARAMS(P)                                                                              \
     P(COUNT, "concurrency", "=<n>", "mConcurrency", "2", "number of simulated workers (2)")        \
@@ -80,15 +80,15 @@ struct rpc_run {
 
 /* --- Calls --- */
 
-static enum alx_code call(struct rpc_run *run, struct simulated *worker, const char *path,
-                          const ProtobufCMessage *request,
+static enum alx_code call(struct rpc_run *run, struct simulated *worker, int64_t timeout_ms,
+                          const char *path, const ProtobufCMessage *request,
                           const ProtobufCMessageDescriptor *reply_type, ProtobufCMessage **out,
                           struct alx_error *err)
 {
     struct deadline deadline;
 
     arena_reset(worker->replies);
-    deadline_start(&deadline, CALL_MS, NULL);
+    deadline_start(&deadline, timeout_ms, NULL);
     return master_call(run->master, &deadline, path, request, reply_type, worker->replies, out,
                        err);
 }
@@ -162,23 +162,17 @@ static enum alx_code get_id(struct rpc_run *run, struct simulated *worker, const
     Alluxio__Grpc__WorkerNetAddress address = ALLUXIO__GRPC__WORKER_NET_ADDRESS__INIT;
     Alluxio__Grpc__Block__GetWorkerIdPRequest request =
         ALLUXIO__GRPC__BLOCK__GET_WORKER_ID_PREQUEST__INIT;
-    Alluxio__Grpc__Block__GetWorkerIdPResponse *reply;
     ProtobufCMessage *message;
-    struct deadline deadline;
 
     address.host = (char *)(uintptr_t)host; /* not modified */
     address.has_rpcport = address.has_dataport = address.has_webport = 1;
     address.rpcport = address.dataport = address.webport = port;
     request.workernetaddress = &address;
-    arena_reset(worker->replies);
-    deadline_start(&deadline, run->connect_ms, NULL);
-    if (master_call(run->master, &deadline, BLOCK_SERVICE "GetWorkerId", &request.base,
-                    &alluxio__grpc__block__get_worker_id_presponse__descriptor, worker->replies,
-                    &message, err) != ALX_OK) {
+    if (call(run, worker, run->connect_ms, BLOCK_SERVICE "GetWorkerId", &request.base,
+             &alluxio__grpc__block__get_worker_id_presponse__descriptor, &message, err) != ALX_OK) {
         return err->code;
     }
-    reply = (Alluxio__Grpc__Block__GetWorkerIdPResponse *)message;
-    worker->id = reply->workerid;
+    worker->id = ((Alluxio__Grpc__Block__GetWorkerIdPResponse *)message)->workerid;
     return ALX_OK;
 }
 
@@ -196,7 +190,7 @@ static enum alx_code wait_for_lease(struct rpc_run *run, struct simulated *worke
     request.blockcount = run->block_total;
     deadline_start(&deadline, CALL_MS, NULL);
     for (;;) {
-        if (call(run, worker, BLOCK_SERVICE "RequestRegisterLease", &request.base,
+        if (call(run, worker, CALL_MS, BLOCK_SERVICE "RequestRegisterLease", &request.base,
                  &alluxio__grpc__block__get_register_lease_presponse__descriptor, &message,
                  err) != ALX_OK) {
             return err->code;
@@ -247,7 +241,7 @@ static enum alx_code register_at_once(struct rpc_run *run, struct simulated *wor
         !fill_blocks(run, worker->requests, &request.n_currentblocks, &request.currentblocks)) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "--tiers names too many blocks");
     }
-    return call(run, worker, BLOCK_SERVICE "RegisterWorker", &request.base,
+    return call(run, worker, CALL_MS, BLOCK_SERVICE "RegisterWorker", &request.base,
                 &alluxio__grpc__block__register_worker_presponse__descriptor, &message, err);
 }
 
@@ -325,7 +319,7 @@ static enum alx_code heartbeat(struct rpc_run *run, struct simulated *worker, st
         !fill_blocks(run, worker->requests, &request.n_addedblocks, &request.addedblocks)) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "--tiers names too many blocks");
     }
-    return call(run, worker, BLOCK_SERVICE "BlockHeartbeat", &request.base,
+    return call(run, worker, CALL_MS, BLOCK_SERVICE "BlockHeartbeat", &request.base,
                 &alluxio__grpc__block__block_heartbeat_presponse__descriptor, &message, err);
 }
 
@@ -353,9 +347,10 @@ static enum alx_code get_pinned(struct rpc_run *run, struct simulated *worker,
     Alluxio__Grpc__File__GetPinnedFileIdsPResponse *reply;
     ProtobufCMessage *message;
 
-    if (call(run, worker, "/alluxio.grpc.file.FileSystemMasterWorkerService/GetPinnedFileIds",
-             &request.base, &alluxio__grpc__file__get_pinned_file_ids_presponse__descriptor,
-             &message, err) != ALX_OK) {
+    if (call(run, worker, CALL_MS,
+             "/alluxio.grpc.file.FileSystemMasterWorkerService/GetPinnedFileIds", &request.base,
+             &alluxio__grpc__file__get_pinned_file_ids_presponse__descriptor, &message,
+             err) != ALX_OK) {
         return err->code;
     }
     reply = (Alluxio__Grpc__File__GetPinnedFileIdsPResponse *)message;
@@ -433,18 +428,15 @@ static void deregister_workers(struct rpc_run *run)
     enum alx_code code = ALX_OK;
     ProtobufCMessage *message;
     struct alx_error ignored;
-    struct deadline deadline;
 
     request.has_workerid = request.has_gone = request.gone = 1;
     for (unsigned i = 0;
          code == ALX_OK && run->workers != NULL && i < run->load.threads && run->workers[i].id != 0;
          i++) {
         request.workerid = run->workers[i].id;
-        arena_reset(run->workers[i].replies);
-        deadline_start(&deadline, run->connect_ms, NULL);
-        code = master_call(run->master, &deadline, BLOCK_SERVICE "BlockHeartbeat", &request.base,
-                           &alluxio__grpc__block__block_heartbeat_presponse__descriptor,
-                           run->workers[i].replies, &message, &ignored);
+        code = call(run, &run->workers[i], run->connect_ms, BLOCK_SERVICE "BlockHeartbeat",
+                    &request.base, &alluxio__grpc__block__block_heartbeat_presponse__descriptor,
+                    &message, &ignored);
     }
 }
 
@@ -504,10 +496,8 @@ static enum alx_code pin_files(struct stress *stress, struct alx_error *err)
     struct alx_attributes attributes = {.pinned = true};
     struct alx_create_options options = {
         .write_type = ALX_WRITE_MUST_CACHE, .recursive = true, .overwrite = true};
-    struct alx_conf *conf = alx_conf_wrap(stress->conf);
     struct alx_fs *fs = NULL;
-    enum alx_code code = conf == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
-                                      : alx_fs_open(conf, &fs, err);
+    enum alx_code code = target_open_fs(stress, &fs, err);
 
     for (int64_t i = 0; code == ALX_OK && i < params_number(&stress->params, "num-files"); i++) {
         char path[PATH_BUFFER_BYTES];
@@ -519,7 +509,6 @@ static enum alx_code pin_files(struct stress *stress, struct alx_error *err)
         code = code == ALX_OK ? alx_fs_set_attributes(fs, path, &attributes, err) : code;
     }
     alx_fs_close(fs);
-    alx_conf_free(conf);
     return code;
 }
 
@@ -527,29 +516,24 @@ static enum alx_code pin_files(struct stress *stress, struct alx_error *err)
 static void unpin_files(struct stress *stress)
 {
     const struct alx_delete_options options = {0};
-    struct alx_conf *conf = alx_conf_wrap(stress->conf);
+    enum alx_code code = ALX_OK;
     struct alx_error err;
     struct alx_fs *fs;
 
-    if (conf != NULL && alx_fs_open(conf, &fs, &err) == ALX_OK) {
-        enum alx_code code = ALX_OK;
-
-        for (int64_t i = 0; code == ALX_OK && i < params_number(&stress->params, "num-files");
-             i++) {
-            char path[PATH_BUFFER_BYTES];
-
-            pinned_path(stress, i, path);
-            code = alx_fs_delete(fs, path, &options, &err);
-        }
-        if (code == ALX_OK) {
-            code = alx_fs_delete(fs, params_text(&stress->params, "base-dir"), &options, &err);
-        }
-        if (code != ALX_OK) {
-            (void)fprintf(stderr, "%s\n", err.message); /* the result is still valid */
-        }
-        alx_fs_close(fs);
+    if (target_open_fs(stress, &fs, &err) != ALX_OK) {
+        return;
     }
-    alx_conf_free(conf);
+    for (int64_t i = 0; code == ALX_OK && i < params_number(&stress->params, "num-files"); i++) {
+        char path[PATH_BUFFER_BYTES];
+
+        pinned_path(stress, i, path);
+        code = alx_fs_delete(fs, path, &options, &err);
+    }
+    if (code != ALX_OK ||
+        alx_fs_delete(fs, params_text(&stress->params, "base-dir"), &options, &err) != ALX_OK) {
+        (void)fprintf(stderr, "%s\n", err.message); /* the result is still valid */
+    }
+    alx_fs_close(fs);
 }
 
 /* --- The result --- */

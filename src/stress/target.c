@@ -21,7 +21,6 @@
 
 struct target {
     struct alx_fs *fs; /* NULL: use system calls */
-    struct alx_conf *conf;
     const struct conf *uris;
     enum alx_read_type read_type;
     enum alx_write_type write_type;
@@ -51,6 +50,17 @@ static enum alx_write_type write_type(const struct params *params)
     return ALX_WRITE_DEFAULT;
 }
 
+enum alx_code target_open_fs(const struct stress *stress, struct alx_fs **out_fs,
+                             struct alx_error *err)
+{
+    struct alx_conf *conf = alx_conf_wrap(stress->conf);
+    enum alx_code code = conf == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
+                                      : alx_fs_open(conf, out_fs, err);
+
+    alx_conf_free(conf); /* only the wrapper: the client keeps stress->conf */
+    return code;
+}
+
 enum alx_code target_open(const struct stress *stress, struct target **out_target,
                           struct alx_error *err)
 {
@@ -66,10 +76,8 @@ enum alx_code target_open(const struct stress *stress, struct target **out_targe
                             : params_is(params, "read-type", "CACHE")  ? ALX_READ_CACHE
                                                                        : ALX_READ_CACHE_PROMOTE;
         target->write_type = write_type(params);
-        target->conf = alx_conf_wrap(stress->conf);
-        if (target->conf == NULL || alx_fs_open(target->conf, &target->fs, err) != ALX_OK) {
-            target->fs = NULL;
-            target_close(target);
+        if (target_open_fs(stress, &target->fs, err) != ALX_OK) {
+            free(target);
             return err->code;
         }
     }
@@ -81,7 +89,6 @@ void target_close(struct target *target)
 {
     if (target != NULL) {
         alx_fs_close(target->fs);
-        alx_conf_free(target->conf);
         free(target);
     }
 }
@@ -336,12 +343,6 @@ enum alx_code target_free(struct target *target, const char *path, struct alx_er
 
 /* --- Data --- */
 
-static enum alx_code new_file(struct target_file **out_file, struct alx_error *err)
-{
-    *out_file = calloc(1, sizeof(**out_file));
-    return *out_file != NULL ? ALX_OK : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-}
-
 static enum alx_code create_on_mount(struct target *target, const char *path, int *out_fd,
                                      struct alx_error *err)
 {
@@ -363,38 +364,23 @@ static enum alx_code create_on_mount(struct target *target, const char *path, in
     return ALX_OK;
 }
 
-enum alx_code target_create(struct target *target, const char *path, uint64_t block_bytes,
-                            struct target_file **out_file, struct alx_error *err)
-{
-    struct alx_create_options options = {.write_type = target->write_type,
-                                         .block_size_bytes = block_bytes,
-                                         .recursive = true,
-                                         .overwrite = true};
-    struct target_file *file;
-    enum alx_code code = new_file(&file, err);
-
-    if (code == ALX_OK && target->fs != NULL) {
-        code = alx_file_create(target->fs, path, &options, &file->file, err);
-    } else if (code == ALX_OK) {
-        code = create_on_mount(target, path, &file->fd, err);
-    }
-    if (code != ALX_OK) {
-        free(file);
-        return code;
-    }
-    *out_file = file;
-    return ALX_OK;
-}
-
-enum alx_code target_open_file(struct target *target, const char *path,
+/* Create @path with @options, or open it for reading if they are NULL. */
+static enum alx_code open_file(struct target *target, const char *path,
+                               const struct alx_create_options *options,
                                struct target_file **out_file, struct alx_error *err)
 {
-    struct target_file *file;
-    enum alx_code code = new_file(&file, err);
+    struct target_file *file = calloc(1, sizeof(*file));
+    enum alx_code code;
 
-    if (code == ALX_OK && target->fs != NULL) {
+    if (file == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
+    }
+    if (options != NULL) {
+        code = target->fs != NULL ? alx_file_create(target->fs, path, options, &file->file, err)
+                                  : create_on_mount(target, path, &file->fd, err);
+    } else if (target->fs != NULL) {
         code = alx_file_open(target->fs, path, NULL, target->read_type, &file->file, err);
-    } else if (code == ALX_OK) {
+    } else {
         file->fd = open(path, O_RDONLY | O_CLOEXEC);
         code = file->fd >= 0 ? ALX_OK : alx_from_errno(err, errno, "opening %s", path);
     }
@@ -404,6 +390,23 @@ enum alx_code target_open_file(struct target *target, const char *path,
     }
     *out_file = file;
     return ALX_OK;
+}
+
+enum alx_code target_create(struct target *target, const char *path, uint64_t block_bytes,
+                            struct target_file **out_file, struct alx_error *err)
+{
+    struct alx_create_options options = {.write_type = target->write_type,
+                                         .block_size_bytes = block_bytes,
+                                         .recursive = true,
+                                         .overwrite = true};
+
+    return open_file(target, path, &options, out_file, err);
+}
+
+enum alx_code target_open_file(struct target *target, const char *path,
+                               struct target_file **out_file, struct alx_error *err)
+{
+    return open_file(target, path, NULL, out_file, err);
 }
 
 enum alx_code target_write(struct target_file *file, const void *data, size_t bytes,

@@ -6,9 +6,13 @@
 #include "client/private_api.h"
 #include "stress/stress.h"
 
+struct alx_fs;
 struct target;
 struct target_file;
 
+/* Open a client with the benchmark's configuration. */
+ALX_MUST_USE enum alx_code target_open_fs(const struct stress *stress, struct alx_fs **out_fs,
+                                          struct alx_error *err);
 /* Open the target that --client-type selects; without that option, a local directory. */
 ALX_MUST_USE enum alx_code target_open(const struct stress *stress, struct target **out_target,
                                        struct alx_error *err);

@@ -174,25 +174,20 @@ static void put_result(struct tree_run *run, json_t *result)
 static enum alx_code measure_tree(struct stress *stress, int argc, char **argv, json_t *result,
                                   struct alx_error *err)
 {
-    struct tree_run *run = calloc(1, sizeof(*run));
-    enum alx_code code;
+    struct tree_run run = {0};
+    enum alx_code code = setup_run(stress, &run, err);
 
     (void)argc;
     (void)argv;
-    if (run == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    }
-    code = setup_run(stress, run, err);
     if (code == ALX_OK) {
-        code = load_run(&run->load, err);
+        code = load_run(&run.load, err);
     }
     if (code == ALX_OK) {
-        put_result(run, result);
+        put_result(&run, result);
     }
-    text_list_deinit(&run->names);
-    free(run->buffers);
-    json_decref(run->load.errors);
-    free(run);
+    text_list_deinit(&run.names);
+    free(run.buffers);
+    json_decref(run.load.errors);
     return code;
 }
 

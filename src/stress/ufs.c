@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/status/client_conf.h"
 #include "common/base/clock.h"
 #include "common/base/io.h"
 #include "common/base/io_memory.h"
@@ -12,6 +11,7 @@
 #include "common/base/path.h"
 #include "common/ufs/ufs.h"
 #include "stress/stress.h"
+#include "stress/target.h"
 
 #define UFS_PARAMS(P)                                                                              \
     P(URI, "path", "=<ufs uri>", "mPath", NULL, "where to write and read")                         \
@@ -70,7 +70,7 @@ static enum alx_code write_file(const struct ufs_run *run, const char *path, str
 static enum alx_code read_file(const struct ufs_run *run, const char *path, struct alx_error *err)
 {
     uint8_t *data = io_memory_new(BUFFER_BYTES);
-    struct ufs_reader *reader;
+    struct ufs_reader *reader = NULL;
     uint64_t done = 0;
     size_t got = 1;
     enum alx_code code;
@@ -79,16 +79,9 @@ static enum alx_code read_file(const struct ufs_run *run, const char *path, stru
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     code = ufs_open_reader(run->ufs, path, &reader, err);
-    if (code != ALX_OK) {
-        free(data);
-        return code;
-    }
     while (code == ALX_OK && got > 0 && done < run->bytes) {
-        if (load_is_interrupted()) {
-            code = alx_fail(err, ALX_CANCELLED, "interrupted");
-            break;
-        }
-        code = ufs_pread(reader, data, BUFFER_BYTES, done, &got, err);
+        code = load_is_interrupted() ? alx_fail(err, ALX_CANCELLED, "interrupted")
+                                     : ufs_pread(reader, data, BUFFER_BYTES, done, &got, err);
         done += code == ALX_OK ? got : 0;
     }
     if (code == ALX_OK && done != run->bytes) {
@@ -176,10 +169,8 @@ static void visit_mount(void *context, const struct alx_mount_point *mount)
 static enum alx_code use_mount_options(struct stress *stress, struct alx_error *err)
 {
     struct mount_search search = {.stress = stress, .uri = params_text(&stress->params, "path")};
-    struct alx_conf *conf = alx_conf_wrap(stress->conf);
     struct alx_fs *fs = NULL;
-    enum alx_code code = conf == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
-                                      : alx_fs_open(conf, &fs, err);
+    enum alx_code code = target_open_fs(stress, &fs, err);
 
     for (int pass = 0; pass < 2 && code == ALX_OK; pass++) {
         search.found = pass == 1;
@@ -192,7 +183,6 @@ static enum alx_code use_mount_options(struct stress *stress, struct alx_error *
         code = err->code;
     }
     alx_fs_close(fs);
-    alx_conf_free(conf);
     return code;
 }
 
