@@ -9,6 +9,7 @@
 #include <strings.h>
 
 #include "common/base/assert.h"
+#include "common/base/chars.h"
 #include "common/base/log.h"
 #include "common/conf/conf_internal.h"
 #include "common/conf/secret.h"
@@ -71,14 +72,8 @@ enum alx_code conf_need_entry(struct conf *conf, const char *key, struct conf_en
 /* Copy @value into the arena without surrounding whitespace. */
 static const char *copy_trimmed(struct arena *arena, const char *value)
 {
-    size_t bytes;
-
     value += strspn(value, " \t\r\n");
-    bytes = strlen(value);
-    while (bytes > 0 && strchr(" \t\r\n", value[bytes - 1]) != NULL) {
-        bytes--;
-    }
-    return arena_strndup(arena, value, bytes);
+    return arena_strndup(arena, value, chars_trim_end(value, strlen(value), " \t\r\n"));
 }
 
 enum alx_code conf_set_raw(struct conf *conf, struct conf_entry *entry, enum conf_source source,

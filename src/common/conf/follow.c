@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/base/buf.h"
+#include "common/base/chars.h"
 #include "common/base/io.h"
 #include "common/base/log.h"
 #include "common/conf/conf_internal.h"
@@ -48,8 +49,6 @@ static char *updates_text(const struct conf *conf)
 {
     struct map_slot slot;
     struct buf out = {0};
-    const char *text;
-    char *copy;
     bool good = true;
 
     for (size_t i = 0; i < conf_table_count && good; i++) {
@@ -58,10 +57,7 @@ static char *updates_text(const struct conf *conf)
     for (size_t cursor = 0; good && map_next(&conf->extras, &cursor, &slot);) {
         good = append_entry(&out, slot.value);
     }
-    text = good ? buf_text(&out) : NULL;
-    copy = text != NULL ? strdup(text) : NULL;
-    buf_deinit(&out);
-    return copy;
+    return chars_from_buf(&out, good);
 }
 
 /* Replace the file atomically, even across a power failure. */

@@ -168,11 +168,12 @@ static enum alx_code load_overrides(struct loading *loading, const struct conf_a
     return code;
 }
 
-static enum alx_code resolve_all(struct conf *conf, struct alx_error *err)
+/* Resolve all entries if @code is OK, and return @conf in *out_conf. On failure, free it. */
+static enum alx_code finish_conf(struct conf *conf, enum alx_code code, struct conf **out_conf,
+                                 struct alx_error *err)
 {
     struct map_slot slot;
     size_t cursor = 0;
-    enum alx_code code = ALX_OK;
 
     for (size_t i = 0; i < conf_table_count && code == ALX_OK; i++) {
         code = conf_resolve_entry(conf, &conf->entries[i], err);
@@ -180,7 +181,12 @@ static enum alx_code resolve_all(struct conf *conf, struct alx_error *err)
     while (code == ALX_OK && map_next(&conf->extras, &cursor, &slot)) {
         code = conf_resolve_entry(conf, slot.value, err);
     }
-    return code;
+    if (code != ALX_OK) {
+        conf_free(conf);
+        return code;
+    }
+    *out_conf = conf;
+    return ALX_OK;
 }
 
 static enum alx_code init_entries(struct conf *conf, struct alx_error *err)
@@ -306,15 +312,7 @@ enum alx_code conf_load(const struct conf_args *args, struct conf **out_conf, st
     if (code == ALX_OK) {
         code = load_site(&loading, err);
     }
-    if (code == ALX_OK) {
-        code = resolve_all(conf, err);
-    }
-    if (code != ALX_OK) {
-        conf_free(conf);
-        return code;
-    }
-    *out_conf = conf;
-    return ALX_OK;
+    return finish_conf(conf, code, out_conf, err);
 }
 
 const char *conf_site_file(const struct conf *conf)
@@ -359,13 +357,5 @@ enum alx_code conf_derive(const struct conf *base, struct conf **out_conf, struc
         code = copy_raw(conf, base, err);
         (void)pthread_rwlock_unlock(lock);
     }
-    if (code == ALX_OK) {
-        code = resolve_all(conf, err);
-    }
-    if (code != ALX_OK) {
-        conf_free(conf);
-        return code;
-    }
-    *out_conf = conf;
-    return ALX_OK;
+    return finish_conf(conf, code, out_conf, err);
 }

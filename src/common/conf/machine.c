@@ -76,7 +76,7 @@ int64_t machine_sum(const struct conf_sum *sum)
     return value > sum->highest ? sum->highest : value;
 }
 
-static const char *user_home(char *out, size_t out_bytes)
+static void user_home(char *out, size_t out_bytes)
 {
     const char *home = getenv("HOME");
     struct passwd entry, *found = NULL;
@@ -87,10 +87,9 @@ static const char *user_home(char *out, size_t out_bytes)
         home = found != NULL ? found->pw_dir : "/";
     }
     (void)snprintf(out, out_bytes, "%s", home);
-    return out;
 }
 
-static const char *user_name(char *out, size_t out_bytes)
+static void user_name(char *out, size_t out_bytes)
 {
     struct passwd entry, *found = NULL;
     char buffer[4096];
@@ -102,10 +101,9 @@ static const char *user_name(char *out, size_t out_bytes)
         /* A container may run under a uid without a name: use the number. */
         (void)snprintf(out, out_bytes, "%u", (unsigned)geteuid());
     }
-    return out;
 }
 
-static const char *host_name(char *out, size_t out_bytes)
+static void host_name(char *out, size_t out_bytes)
 {
     char name[HOST_NAME_MAX + 1];
 
@@ -114,18 +112,17 @@ static const char *host_name(char *out, size_t out_bytes)
     }
     name[sizeof(name) - 1] = '\0';
     (void)snprintf(out, out_bytes, "%s", name);
-    return out;
 }
 
 /* The first address of an interface that is up, IPv4 before IPv6. */
-static const char *host_address(char *out, size_t out_bytes)
+static void host_address(char *out, size_t out_bytes)
 {
     struct ifaddrs *all = NULL;
     int best = 0; /* 2: IPv4, 1: IPv6 */
 
     (void)snprintf(out, out_bytes, "127.0.0.1");
     if (getifaddrs(&all) != 0) {
-        return out;
+        return;
     }
     for (const struct ifaddrs *one = all; one != NULL && best < 2; one = one->ifa_next) {
         const struct sockaddr *address = one->ifa_addr;
@@ -149,11 +146,10 @@ static const char *host_address(char *out, size_t out_bytes)
         (void)inet_ntop(address->sa_family, number, out, (socklen_t)out_bytes);
     }
     freeifaddrs(all);
-    return out;
 }
 
 /* Return the parent of bin/ if it is a self-contained installation (an unpacked tarball). */
-static const char *home_dir(char *out, size_t out_bytes)
+static void home_dir(char *out, size_t out_bytes)
 {
     char exe[PATH_MAX], site[PATH_MAX + 64];
     ssize_t bytes = readlink("/proc/self/exe", exe, sizeof(exe) - 1);
@@ -170,33 +166,30 @@ static const char *home_dir(char *out, size_t out_bytes)
         (void)snprintf(site, sizeof(site), "%s/conf/alluxio-site.properties.template", exe);
         if (exe[0] == '/' && access(site, F_OK) == 0) {
             (void)snprintf(out, out_bytes, "%s", exe);
-            return out;
+            return;
         }
     }
     (void)snprintf(out, out_bytes, "%s", HOME_FALLBACK);
-    return out;
 }
 
-static const char *app_id(char *out, size_t out_bytes)
+static void app_id(char *out, size_t out_bytes)
 {
     uint64_t number;
 
     random_fill(&number, sizeof(number));
     (void)snprintf(out, out_bytes, "app-%" PRIu64, number >> 1);
-    return out;
 }
 
-static const char *version(char *out, size_t out_bytes)
+static void version(char *out, size_t out_bytes)
 {
     (void)snprintf(out, out_bytes, "%s", ALLUXD_VERSION);
-    return out;
 }
 
 const char *machine_text(const char *name, char *out, size_t out_bytes)
 {
     static const struct {
         const char *name;
-        const char *(*write)(char *out, size_t out_bytes);
+        void (*write)(char *out, size_t out_bytes);
     } texts[] = {
         {"user.home", user_home},        {"user.name", user_name}, {"host.name", host_name},
         {"@host.address", host_address}, {"@home", home_dir},      {"@app_id", app_id},
@@ -205,7 +198,8 @@ const char *machine_text(const char *name, char *out, size_t out_bytes)
 
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         if (strcmp(texts[i].name, name) == 0) {
-            return texts[i].write(out, out_bytes);
+            texts[i].write(out, out_bytes);
+            return out;
         }
     }
     return NULL;

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/base/buf.h"
+#include "common/base/chars.h"
 #include "common/base/io.h"
 #include "common/conf/conf_internal.h"
 
@@ -48,74 +49,29 @@ static void skip_blanks(struct reader *reader)
     }
 }
 
-static bool append_utf8(struct buf *out, uint32_t code)
-{
-    uint8_t bytes[4];
-    size_t count;
-
-    if (code < 0x80) {
-        bytes[0] = (uint8_t)code;
-        count = 1;
-    } else if (code < 0x800) {
-        bytes[0] = (uint8_t)(0xc0 | code >> 6);
-        count = 2;
-    } else if (code < 0x10000) {
-        bytes[0] = (uint8_t)(0xe0 | code >> 12);
-        count = 3;
-    } else {
-        bytes[0] = (uint8_t)(0xf0 | code >> 18);
-        count = 4;
-    }
-    for (size_t i = 1; i < count; i++) {
-        bytes[i] = (uint8_t)(0x80 | (code >> (6 * (count - 1 - i)) & 0x3f));
-    }
-    return buf_append(out, bytes, count);
-}
-
-/* Four hex digits at @at. */
-static bool read_hex4(const struct reader *reader, const char *at, uint32_t *out)
-{
-    uint32_t value = 0;
-
-    if (reader->end - at < 4) {
-        return false;
-    }
-    for (int i = 0; i < 4; i++) {
-        char c = at[i];
-        uint32_t digit;
-
-        if (c >= '0' && c <= '9') {
-            digit = (uint32_t)(c - '0');
-        } else if ((c | 0x20) >= 'a' && (c | 0x20) <= 'f') {
-            digit = (uint32_t)((c | 0x20) - 'a') + 10;
-        } else {
-            return false;
-        }
-        value = value << 4 | digit;
-    }
-    *out = value;
-    return true;
-}
-
 /* After "\u": one code point, which takes two escapes when it lies beyond 16 bits. */
 static enum alx_code read_unicode(struct reader *reader, struct buf *out)
 {
-    uint32_t code, low;
+    int code = reader->end - reader->at >= 4 ? chars_parse_hex(reader->at, 4) : -1;
+    char text[4];
 
-    if (!read_hex4(reader, reader->at, &code) || code == 0) {
+    if (code <= 0) {
         return fail(reader, reader->line, "\\u needs four hexadecimal digits, other than 0000");
     }
     reader->at += 4;
     if (code >= 0xd800 && code < 0xe000) {
-        if (code >= 0xdc00 || reader->end - reader->at < 6 || memcmp(reader->at, "\\u", 2) != 0 ||
-            !read_hex4(reader, reader->at + 2, &low) || low < 0xdc00 || low >= 0xe000) {
+        bool follows = reader->end - reader->at >= 6 && memcmp(reader->at, "\\u", 2) == 0;
+        int low = follows ? chars_parse_hex(reader->at + 2, 4) : -1;
+
+        if (code >= 0xdc00 || low < 0xdc00 || low >= 0xe000) {
             return fail(reader, reader->line, "half of a \\u surrogate pair");
         }
         reader->at += 6;
         code = 0x10000 + ((code - 0xd800) << 10) + (low - 0xdc00);
     }
-    return append_utf8(out, code) ? ALX_OK
-                                  : alx_fail(reader->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
+    return buf_append(out, text, utf8_put(text, (uint32_t)code))
+               ? ALX_OK
+               : alx_fail(reader->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
 }
 
 /* After a backslash: a continuation or an escaped character. */

@@ -9,6 +9,7 @@
 #include <strings.h>
 
 #include "common/base/buf.h"
+#include "common/base/chars.h"
 #include "common/conf/conf_internal.h"
 
 /* Real files nest references three deep. The replacement limit stops exponential expansion such as
@@ -187,9 +188,7 @@ static enum alx_code parse_list(struct arena *arena, const char *text, struct co
         size_t bytes = strcspn(begin, ",");
 
         at = begin + bytes + (begin[bytes] == ',');
-        while (bytes > 0 && strchr(" \t\n", begin[bytes - 1]) != NULL) {
-            bytes--;
-        }
+        bytes = chars_trim_end(begin, bytes, " \t\n");
         if (bytes > 0 && (list[count++] = arena_strndup(arena, begin, bytes)) == NULL) {
             return conf_out_of_memory(err);
         }

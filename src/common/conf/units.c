@@ -5,6 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/chars.h"
 #include "common/conf/conf_internal.h"
 
 struct unit {
@@ -55,12 +56,8 @@ static bool parse_quantity(const char *text, const struct unit *units, int64_t *
         return false;
     }
     const char *suffix = at + strspn(at, " \t");
-    size_t bytes = strlen(suffix);
-
-    while (bytes > 0 && (suffix[bytes - 1] == ' ' || suffix[bytes - 1] == '\t')) {
-        bytes--;
-    }
-    const struct unit *unit = find_unit(units, suffix, bytes);
+    const struct unit *unit =
+        find_unit(units, suffix, chars_trim_end(suffix, strlen(suffix), " \t"));
 
     if (unit == NULL) {
         return false;

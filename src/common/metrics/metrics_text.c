@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/chars.h"
 #include "common/metrics/metrics_internal.h"
 
 /* ---- names ---- */
@@ -104,26 +105,17 @@ static bool add_labels(struct buf *out, const char *tag)
     return ok;
 }
 
-static char *take_text(struct buf *text, bool ok)
-{
-    const char *all = ok ? buf_text(text) : NULL;
-    char *copy = all != NULL ? strdup(all) : NULL;
-
-    buf_deinit(text);
-    return copy;
-}
-
 bool metric_name_text(struct metric *metric)
 {
     const char *tags = find_tag(metric->series);
     struct buf name = {0}, family = {0}, labels = {0};
     bool ok = add_name(&name, metric->shown_name, strlen(metric->shown_name));
 
-    metric->prometheus_name = take_text(&name, ok);
+    metric->prometheus_name = chars_from_buf(&name, ok);
     ok = add_name(&family, metric->series, (size_t)(tags - metric->series)) &&
          (metric->kind != METRIC_TIMER || buf_append_text(&family, "_seconds"));
-    metric->family = take_text(&family, ok);
-    metric->labels = take_text(&labels, add_labels(&labels, tags));
+    metric->family = chars_from_buf(&family, ok);
+    metric->labels = chars_from_buf(&labels, add_labels(&labels, tags));
     return metric->prometheus_name != NULL && metric->family != NULL && metric->labels != NULL;
 }
 
@@ -217,18 +209,14 @@ static bool write_histogram(struct buf *out, const struct sample *sample,
 
 static bool write_timer(struct buf *out, const struct sample *sample)
 {
-    struct histogram_view *view = malloc(sizeof(*view));
-    bool ok = view != NULL;
+    struct histogram_view view;
 
-    if (ok && sample->is_histogram) {
-        metric_read_own(sample->metric, view);
-        ok = write_histogram(out, sample, view);
-    } else if (ok) {
-        metric_read_timer(sample->metric, view);
-        ok = write_summary(out, sample->family, view);
+    if (sample->is_histogram) {
+        metric_read_own(sample->metric, &view);
+        return write_histogram(out, sample, &view);
     }
-    free(view);
-    return ok;
+    metric_read_timer(sample->metric, &view);
+    return write_summary(out, sample->family, &view);
 }
 
 static bool write_sample(struct buf *out, const struct sample *sample)
@@ -289,24 +277,18 @@ bool metrics_render_prometheus(struct buf *out)
 /* Times in seconds and calls per second, as Dropwizard's JSON of timers. */
 static json_t *timer_json(const struct metric *metric, double elapsed_s)
 {
-    struct histogram_view *view = malloc(sizeof(*view));
-    json_t *json;
+    struct histogram_view view;
 
-    if (view == NULL) {
-        return NULL;
-    }
-    metric_read_timer(metric, view);
-    json = json_pack(
+    metric_read_timer(metric, &view);
+    return json_pack(
         "{s:I, s:f, s:f, s:f, s:f, s:f, s:f, s:f, s:f, s:f, s:s, s:s}", "count",
-        (json_int_t)view->count, "max", (double)view->max / 1e9, "mean",
-        view->count > 0 ? (double)view->sum / (double)view->count / 1e9 : 0.0, "p50",
-        histogram_quantile(view, 0.5) / 1e9, "p75", histogram_quantile(view, 0.75) / 1e9, "p95",
-        histogram_quantile(view, 0.95) / 1e9, "p98", histogram_quantile(view, 0.98) / 1e9, "p99",
-        histogram_quantile(view, 0.99) / 1e9, "p999", histogram_quantile(view, 0.999) / 1e9,
-        "mean_rate", elapsed_s > 0 ? (double)view->count / elapsed_s : 0.0, "duration_units",
+        (json_int_t)view.count, "max", (double)view.max / 1e9, "mean",
+        view.count > 0 ? (double)view.sum / (double)view.count / 1e9 : 0.0, "p50",
+        histogram_quantile(&view, 0.5) / 1e9, "p75", histogram_quantile(&view, 0.75) / 1e9, "p95",
+        histogram_quantile(&view, 0.95) / 1e9, "p98", histogram_quantile(&view, 0.98) / 1e9, "p99",
+        histogram_quantile(&view, 0.99) / 1e9, "p999", histogram_quantile(&view, 0.999) / 1e9,
+        "mean_rate", elapsed_s > 0 ? (double)view.count / elapsed_s : 0.0, "duration_units",
         "seconds", "rate_units", "calls/second");
-    free(view);
-    return json;
 }
 
 static bool add_json(json_t *root, const struct metric *metric, double elapsed_s)

@@ -3,29 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/chars.h"
 #include "common/base/format.h"
 #include "common/http/text.h"
-
-/* Return the length of the UTF-8 character at @at, with @left bytes available, or 0 if it is
- * invalid (RFC 3629, section 4). */
-static size_t character_bytes(const uint8_t *at, size_t left)
-{
-    size_t bytes = at[0] < 0x80 ? 1 : at[0] < 0xc2 ? 0 : at[0] < 0xe0 ? 2 : at[0] < 0xf0 ? 3 : 4;
-
-    if (at[0] > 0xf4 || bytes > left) {
-        return 0;
-    }
-    for (size_t i = 1; i < bytes; i++) {
-        if ((at[i] & 0xc0) != 0x80) {
-            return 0;
-        }
-    }
-    if ((at[0] == 0xe0 && at[1] < 0xa0) || (at[0] == 0xed && at[1] > 0x9f) ||
-        (at[0] == 0xf0 && at[1] < 0x90) || (at[0] == 0xf4 && at[1] > 0x8f)) {
-        return 0;
-    }
-    return bytes;
-}
 
 json_t *web_bytes(const void *data, size_t bytes)
 {
@@ -35,7 +15,8 @@ json_t *web_bytes(const void *data, size_t bytes)
     json_t *text = NULL;
 
     for (size_t done = 0; ok && done < bytes;) {
-        size_t taken = character_bytes(at + done, bytes - done);
+        uint32_t code;
+        size_t taken = utf8_get(at + done, bytes - done, &code);
 
         ok = taken > 0 ? buf_append(&out, at + done, taken)
                        : buf_append(&out, "\xef\xbf\xbd", 3); /* U+FFFD */

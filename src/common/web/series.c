@@ -121,32 +121,24 @@ void web_series_stop(struct web_series *series)
 json_t *web_series_json(struct web_series *series)
 {
     json_t *lines = json_array();
-    struct point *points = malloc(sizeof(series->points));
-    size_t count, first;
+    size_t first;
 
-    if (points == NULL) {
-        json_decref(lines);
-        return NULL;
-    }
     pthread_mutex_lock(&series->lock);
-    count = series->count < WEB_SERIES_POINTS ? series->count : WEB_SERIES_POINTS;
-    first = series->count - count;
-    for (size_t i = 0; i < count; i++) {
-        points[i] = series->points[(first + i) % WEB_SERIES_POINTS];
-    }
-    pthread_mutex_unlock(&series->lock);
+    first = series->count < WEB_SERIES_POINTS ? 0 : series->count - WEB_SERIES_POINTS;
     for (size_t i = 0; i < series->options.line_count; i++) {
         const struct web_line *line = &series->options.lines[i];
         json_t *data = json_array();
 
-        for (size_t j = 0; j < count; j++) {
-            (void)json_array_append_new(data,
-                                        json_pack("{s:I, s:f}", "x", (json_int_t)points[j].wall_ms,
-                                                  "y", points[j].values[i]));
+        for (size_t j = first; j < series->count; j++) {
+            const struct point *point = &series->points[j % WEB_SERIES_POINTS];
+
+            (void)json_array_append_new(
+                data,
+                json_pack("{s:I, s:f}", "x", (json_int_t)point->wall_ms, "y", point->values[i]));
         }
         (void)json_array_append_new(lines, json_pack("{s:s, s:s, s:o}", "id", line->name, "unit",
                                                      line->unit, "data", data));
     }
-    free(points);
+    pthread_mutex_unlock(&series->lock);
     return lines;
 }
