@@ -5,6 +5,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/array.h"
+
 void http_headers_deinit(struct http_headers *headers)
 {
     http_headers_clear(headers);
@@ -20,23 +22,6 @@ void http_headers_clear(struct http_headers *headers)
     headers->count = 0;
 }
 
-static bool reserve_one(struct http_headers *headers)
-{
-    size_t capacity = headers->capacity == 0 ? 8 : headers->capacity * 2;
-    struct http_header *items;
-
-    if (headers->count < headers->capacity) {
-        return true;
-    }
-    items = realloc(headers->items, capacity * sizeof(*items));
-    if (items == NULL) {
-        return false;
-    }
-    headers->items = items;
-    headers->capacity = capacity;
-    return true;
-}
-
 bool http_headers_add(struct http_headers *headers, const char *name, const char *format, ...)
 {
     size_t name_bytes = strlen(name) + 1;
@@ -47,7 +32,7 @@ bool http_headers_add(struct http_headers *headers, const char *name, const char
     va_start(args, format);
     length = vsnprintf(NULL, 0, format, args);
     va_end(args);
-    if (length < 0 || !reserve_one(headers)) {
+    if (length < 0 || !ARRAY_RESERVE(headers->items, headers->capacity, headers->count + 1)) {
         return false;
     }
     memory = malloc(name_bytes + (size_t)length + 1); /* name, then value */

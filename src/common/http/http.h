@@ -1,5 +1,5 @@
 /* HTTP/1.1 client, with and without TLS, for HTTP-based UFSes. It runs hundreds of concurrent
- * requests on a few threads, over persistent connections.
+ * requests on one thread, which is enough for several GB/s, over persistent connections.
  *
  * Each UFS has its own struct http, so that a dead one delays no other. Transport errors are
  * UNAVAILABLE, and the message names the host and the cause. The errno is ALX_ERRNO_UFS_UNAVAILABLE
@@ -25,14 +25,12 @@ struct http_request;
 /* Every field may be zero. The options are copied. */
 struct http_options {
     const char *name;           /* thread name, truncated to 15 bytes; NULL: "http" */
-    unsigned threads;           /* 0: one, enough for several GB/s */
     unsigned connections_max;   /* further requests are queued. 0: 64 */
     uint32_t connect_ms;        /* connect timeout, including TLS. 0: 10 s */
     uint32_t idle_ms;           /* idle timeout, including the wait for a response. 0: 50 s */
     uint32_t silent_ms;         /* idle timeout while the server responds to nothing. 0: 15 s */
     uint32_t connection_ttl_ms; /* older connections are not reused. 0: no limit */
     const char *ca_file;        /* trusted CAs in PEM. NULL: the system's */
-    bool insecure;              /* skip certificate verification */
     const char *proxy;          /* "http://host:port"; "": none. NULL: http_proxy, no_proxy ... */
 };
 
@@ -62,8 +60,8 @@ struct http_retry {
  * client, with everything it points to, and must not move. Call http_request_deinit() afterwards.
  * It can be reused with or without that call; the previous response is discarded.
  *
- * Callbacks run on a client thread and must not block. Only the first call of @prepare is made from
- * within http_start(). */
+ * Callbacks run on the client thread and must not block. Only the first call of @prepare is made
+ * from within http_start(). */
 struct http_request {
     /* --- Request --- */
     const char *method; /* "GET" ... */
@@ -116,9 +114,9 @@ struct http_request {
     uint64_t whole_bytes;
 
     /* --- Private --- */
-    struct http_loop *loop;
+    struct http *client;
     struct http_transfer *transfer;
-    struct http_waiter *waiter;
+    struct latch *latch; /* for http_run() */
     struct list_node link, signal;
     unsigned signals, tries;
     bool finished, fresh;
@@ -135,7 +133,7 @@ void http_wake(struct http_request *request);
 /* Cancel asynchronously: @done follows soon, with CANCELLED unless the request was already
  * completing. Thread: as http_wake(). */
 void http_cancel(struct http_request *request);
-/* Run a request synchronously; sets @done itself. Do not call on a client thread. Returns
+/* Run a request synchronously; sets @done itself. Do not call on the client thread. Returns
  * request->error.code, which is OK for any HTTP status: see http_check(). */
 ALX_MUST_USE enum alx_code http_run(struct http *http, struct http_request *request,
                                     struct alx_error *err);

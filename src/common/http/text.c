@@ -3,6 +3,8 @@
 #include <curl/curl.h>
 #include <string.h>
 
+#include "common/base/chars.h"
+
 bool http_escape(struct buf *out, const char *text, const char *kept)
 {
     static const char digits[] = "0123456789ABCDEF";
@@ -21,30 +23,19 @@ bool http_escape(struct buf *out, const char *text, const char *kept)
     return true;
 }
 
-/* -1: not a digit. */
-static int digit_value(char digit)
-{
-    if (digit >= '0' && digit <= '9') {
-        return digit - '0';
-    }
-    digit = (char)(digit | 0x20);
-    return digit >= 'a' && digit <= 'f' ? digit - 'a' + 10 : -1;
-}
-
 bool http_unescape(char *text)
 {
     char *to = text;
 
     while (*text != '\0') {
-        int high = text[0] == '%' ? digit_value(text[1]) : -1;
-        int low = high >= 0 ? digit_value(text[2]) : -1;
+        int byte = text[0] == '%' ? chars_parse_hex(text + 1, 2) : -1;
 
-        if (low < 0) {
+        if (byte < 0) {
             *to++ = *text++;
-        } else if (high == 0 && low == 0) {
+        } else if (byte == 0) {
             return false;
         } else {
-            *to++ = (char)(high * 16 + low);
+            *to++ = (char)byte;
             text += 3;
         }
     }

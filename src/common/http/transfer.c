@@ -389,10 +389,6 @@ static CURLcode set_options(CURL *easy, const struct http_options *options)
     (void)curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, (long)options->connect_ms);
     (void)curl_easy_setopt(easy, CURLOPT_MAXLIFETIME_CONN,
                            ((long)options->connection_ttl_ms + 999) / 1000);
-    if (options->insecure) {
-        (void)curl_easy_setopt(easy, CURLOPT_SSL_VERIFYPEER, 0L);
-        (void)curl_easy_setopt(easy, CURLOPT_SSL_VERIFYHOST, 0L);
-    }
     if (options->ca_file != NULL) {
         result = curl_easy_setopt(easy, CURLOPT_CAINFO, options->ca_file);
     }
@@ -563,17 +559,9 @@ uint64_t http_transfer_idle_ns(struct http_transfer *transfer, uint64_t now_ns)
 
 bool http_is_transient(const struct http_request *request)
 {
-    switch (request->status) {
-    case 408:
-    case 429:
-    case 500:
-    case 502:
-    case 503:
-    case 504:
-        return true;
-    default:
-        return false;
-    }
+    int status = request->status;
+
+    return status == 408 || status == 429 || status == 500 || (status >= 502 && status <= 504);
 }
 
 static enum alx_code code_of_status(int status)

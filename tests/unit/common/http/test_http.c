@@ -496,8 +496,8 @@ static bool answer_slowly(void *context, struct server_request *request)
 
 static void many_requests_share_few_connections(void **state)
 {
-    struct fixture f = open_fixture(answer_slowly, NULL,
-                                    &(struct http_options){.threads = 2, .connections_max = 20});
+    struct fixture f =
+        open_fixture(answer_slowly, NULL, &(struct http_options){.connections_max = 20});
     struct running *all = calloc(MANY, sizeof(*all));
     char(*urls)[128] = calloc(MANY, sizeof(*urls));
 
@@ -645,10 +645,10 @@ static int start_tls_server(const char *folder, pid_t *out_pid)
     return port;
 }
 
-static void self_signed_certificate_needs_insecure_or_ca_file(void **state)
+static void self_signed_certificate_needs_ca_file(void **state)
 {
     char folder[] = "/tmp/alluxd-http-XXXXXX", command[64], file[64], url[64];
-    const struct http_options options[] = {{0}, {.insecure = true}, {.ca_file = file}};
+    const struct http_options options[] = {{0}, {.ca_file = file}};
     struct http_request request = {.method = "GET", .url = url};
     struct alx_error err;
     pid_t pid;
@@ -657,7 +657,7 @@ static void self_signed_certificate_needs_insecure_or_ca_file(void **state)
     assert_non_null(mkdtemp(folder));
     (void)snprintf(file, sizeof(file), "%s/certificate", folder);
     (void)snprintf(url, sizeof(url), "https://127.0.0.1:%d/", start_tls_server(folder, &pid));
-    for (int i = 0; i < 3; i++) {
+    for (int i = 0; i < 2; i++) {
         struct http *http = NULL;
 
         assert_int_equal(http_open(&options[i], &http, &err), ALX_OK);
@@ -689,7 +689,7 @@ int main(void)
         cmocka_unit_test(many_requests_share_few_connections),
         cmocka_unit_test(closed_keepalive_connection_is_replaced),
         cmocka_unit_test(configured_proxy_is_used),
-        cmocka_unit_test(self_signed_certificate_needs_insecure_or_ca_file),
+        cmocka_unit_test(self_signed_certificate_needs_ca_file),
         /* Must be last: it calls http_stop_all(). */
         cmocka_unit_test(requests_can_be_cancelled_in_every_state),
     };
