@@ -3,14 +3,15 @@
 #include "common/ufs/ufs.h"
 
 #include <inttypes.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/assert.h"
 #include "common/base/clock.h"
+#include "common/base/latch.h"
 #include "common/base/list.h"
+#include "common/base/random.h"
 #include "common/base/trace.h"
 #include "common/ufs/ufs_driver.h"
 
@@ -98,6 +99,54 @@ static enum alx_code filter_attributes(const struct ufs *ufs,
         out->mtime_ns = UFS_TIME_UNCHANGED;
     }
     return ALX_OK;
+}
+
+/* --- Helpers for drivers --- */
+
+bool ufs_is_temporary(const char *name)
+{
+    return strncmp(name, UFS_TEMPORARY_PREFIX, strlen(UFS_TEMPORARY_PREFIX)) == 0;
+}
+
+void ufs_random_name(char out[UFS_TEMPORARY_BYTES])
+{
+    uint64_t key;
+
+    random_fill(&key, sizeof(key));
+    ufs_temporary_name(key, out);
+}
+
+enum alx_code ufs_pass_error(const struct alx_error *saved, struct alx_error *err)
+{
+    if (saved->code != ALX_OK && err != NULL) {
+        *err = *saved;
+    }
+    return saved->code;
+}
+
+enum alx_code ufs_space_unknown(struct ufs *ufs, int64_t *out_total_bytes, int64_t *out_used_bytes,
+                                struct alx_error *err)
+{
+    (void)ufs;
+    (void)err;
+    *out_total_bytes = *out_used_bytes = -1;
+    return ALX_OK;
+}
+
+bool ufs_attributes_init(struct ufs_attributes *out, const struct ufs_attributes *attributes)
+{
+    *out = *attributes;
+    out->mode = attributes->mode == -1 ? UFS_FILE_MODE : attributes->mode;
+    out->owner = attributes->owner != NULL ? strdup(attributes->owner) : NULL;
+    out->group = attributes->group != NULL ? strdup(attributes->group) : NULL;
+    return (attributes->owner == NULL || out->owner != NULL) &&
+           (attributes->group == NULL || out->group != NULL);
+}
+
+void ufs_attributes_deinit(struct ufs_attributes *attributes)
+{
+    free((char *)(uintptr_t)attributes->owner);
+    free((char *)(uintptr_t)attributes->group);
 }
 
 /* --- Driver calls --- */
@@ -318,19 +367,12 @@ enum alx_code ufs_read_start(struct ufs_read *read, struct alx_error *err)
 
 struct waiting_read {
     struct ufs_read read;
-    pthread_mutex_t lock;
-    pthread_cond_t wake;
-    bool done;
+    struct latch latch;
 };
 
 static void end_wait(struct ufs_read *read)
 {
-    struct waiting_read *waiting = container_of(read, struct waiting_read, read);
-
-    (void)pthread_mutex_lock(&waiting->lock);
-    waiting->done = true;
-    (void)pthread_cond_signal(&waiting->wake);
-    (void)pthread_mutex_unlock(&waiting->lock);
+    latch_done(&container_of(read, struct waiting_read, read)->latch);
 }
 
 /* Start a read and wait for it. */
@@ -343,26 +385,19 @@ static enum alx_code read_and_wait(struct ufs_reader *reader, void *data, size_t
                  .length_bytes = length_bytes,
                  .offset_bytes = offset_bytes,
                  .done = end_wait},
-        .lock = PTHREAD_MUTEX_INITIALIZER,
-        .wake = PTHREAD_COND_INITIALIZER,
     };
-    enum alx_code code = length_bytes > 0 ? ufs_read_start(&waiting.read, err) : ALX_OK;
+    enum alx_code code;
 
+    latch_init(&waiting.latch, 1);
+    code = length_bytes > 0 ? ufs_read_start(&waiting.read, err) : ALX_OK;
     if (code != ALX_OK || length_bytes == 0) {
         *out_bytes = 0;
         return code;
     }
-    (void)pthread_mutex_lock(&waiting.lock);
-    while (!waiting.done) {
-        (void)pthread_cond_wait(&waiting.wake, &waiting.lock);
-    }
-    (void)pthread_mutex_unlock(&waiting.lock);
+    latch_wait(&waiting.latch, 0);
     trace_waited(TRACE_STORE, clock_elapsed(clock_mono_ns(clock_real()), waiting.read.began_ns));
     *out_bytes = waiting.read.read_bytes;
-    if (waiting.read.error.code != ALX_OK && err != NULL) {
-        *err = waiting.read.error;
-    }
-    return waiting.read.error.code;
+    return ufs_pass_error(&waiting.read.error, err);
 }
 
 enum alx_code ufs_pread(struct ufs_reader *reader, void *data, size_t length_bytes,

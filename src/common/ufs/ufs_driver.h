@@ -19,6 +19,7 @@
 #define UFS_TEMPORARY_PREFIX ".alluxio_tmp."
 
 #define UFS_DELETE_MAX 1000u
+#define UFS_FILE_MODE 0644 /* default for new files */
 
 struct ufs_driver {
     struct ufs_capabilities can; /* unsupported operations may be NULL and are never called */
@@ -152,6 +153,20 @@ void ufs_read_done(struct ufs_read *read);
  * caller frees it. INVALID_ARGUMENT: an option's value does not match its property's type. */
 ALX_MUST_USE enum alx_code ufs_configure(const struct ufs_option *options, size_t option_count,
                                          struct conf **out_conf, struct alx_error *err);
+
+/* Return true if @name begins with UFS_TEMPORARY_PREFIX. */
+bool ufs_is_temporary(const char *name);
+/* Like ufs_temporary_name(), with a random key. */
+void ufs_random_name(char out[UFS_TEMPORARY_BYTES]);
+/* Return saved->code, and copy @saved to @err (may be NULL) if it is an error. */
+enum alx_code ufs_pass_error(const struct alx_error *saved, struct alx_error *err);
+/* ufs_driver.space for a UFS that has no size. */
+enum alx_code ufs_space_unknown(struct ufs *ufs, int64_t *out_total_bytes, int64_t *out_used_bytes,
+                                struct alx_error *err);
+/* Copy the attributes of a new file, with their strings and the default mode. Returns false if out
+ * of memory; @out needs ufs_attributes_deinit() even then. */
+bool ufs_attributes_init(struct ufs_attributes *out, const struct ufs_attributes *attributes);
+void ufs_attributes_deinit(struct ufs_attributes *attributes);
 
 extern const struct ufs_driver ufs_local_driver;
 extern const struct ufs_driver ufs_s3_driver; /* s3/ */

@@ -26,7 +26,6 @@
 #include "common/base/clock.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
-#include "common/base/random.h"
 #include "common/base/times.h"
 #include "common/ufs/ufs_posix.h"
 #include "common/ufs/ufs_users.h"
@@ -38,8 +37,7 @@ static struct local_ufs *local_of(struct ufs *ufs)
     return container_of(ufs, struct local_ufs, base);
 }
 
-/* Close @fd, preserving errno. -1 is a no-op. */
-static void close_quietly(int fd)
+void local_close_fd(int fd)
 {
     int error = errno;
 
@@ -93,7 +91,7 @@ int local_open_root(struct local_ufs *ufs)
 /* Close the root, preserving errno, except that ESTALE (NFS) becomes LOCAL_ROOT_MISSING. */
 static void close_root(int root_fd)
 {
-    close_quietly(root_fd);
+    local_close_fd(root_fd);
     if (errno == ESTALE) {
         errno = LOCAL_ROOT_MISSING;
     }
@@ -117,14 +115,14 @@ static int walk_plain(int dir_fd, const char *relative, int flags)
             fd = -1;
             errno = ENAMETOOLONG;
         }
-        close_quietly(above == dir_fd ? -1 : above);
+        local_close_fd(above == dir_fd ? -1 : above);
         if (fd < 0) {
             return -1;
         }
     }
     int last = openat(fd, relative, flags | O_NOFOLLOW);
 
-    close_quietly(fd == dir_fd ? -1 : fd);
+    local_close_fd(fd == dir_fd ? -1 : fd);
     return last;
 }
 
@@ -253,7 +251,6 @@ static enum alx_code local_open(const char *scheme, const char *root,
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "opening %.200s: out of memory", root);
     }
     memcpy(ufs->root, root, length);
-    local_mounts_init(&ufs->mounts);
     fd = open(ufs->root, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) {
         int error = errno;
@@ -263,11 +260,11 @@ static enum alx_code local_open(const char *scheme, const char *root,
                                  "the under file system %.300s is not a directory", ufs->root)
                 : alx_from_errno(err, error, "opening the under file system %.300s", ufs->root);
 
-        local_mounts_deinit(&ufs->mounts);
         free(ufs);
         return code;
     }
     (void)close(fd);
+    local_mounts_init(&ufs->mounts);
     *out_ufs = &ufs->base;
     return ALX_OK;
 }
@@ -280,13 +277,12 @@ static void local_close(struct ufs *base)
     free(ufs);
 }
 
-/* Call lstat(2) on @path. Returns 0, or -1 with errno. */
-static int stat_path(struct local_ufs *ufs, const char *path, struct stat *out)
+int local_stat_path(struct local_ufs *ufs, const char *path, int flags, struct stat *out)
 {
-    int fd = local_openat(ufs, path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    int fd = local_openat(ufs, path, O_PATH | O_NOFOLLOW | O_CLOEXEC | flags);
     int result = fd < 0 ? -1 : fstat(fd, out);
 
-    close_quietly(fd);
+    local_close_fd(fd);
     return result;
 }
 
@@ -297,7 +293,7 @@ static int stat_via_parent(struct local_ufs *ufs, const char *path, struct stat 
     int fd = local_open_parent(ufs, local_relative(path), false, &name);
     int result = fd < 0 ? -1 : fstatat(fd, name, out, AT_SYMLINK_NOFOLLOW);
 
-    close_quietly(fd);
+    local_close_fd(fd);
     return result;
 }
 
@@ -307,7 +303,7 @@ static enum alx_code local_stat(struct ufs *base, const char *path, struct ufs_s
     struct local_ufs *ufs = local_of(base);
     struct stat st;
 
-    if (stat_path(ufs, path, &st) != 0 &&
+    if (local_stat_path(ufs, path, 0, &st) != 0 &&
         (errno != ENOENT || stat_via_parent(ufs, path, &st) != 0)) {
         return local_fail(ufs, errno, "looking up", path, err);
     }
@@ -324,7 +320,7 @@ static enum alx_code local_read_link(struct ufs *base, const char *path, char *o
     int fd = local_openat(ufs, path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     ssize_t bytes = fd < 0 ? -1 : readlinkat(fd, "", out, LIMIT_PATH_BYTES);
 
-    close_quietly(fd);
+    local_close_fd(fd);
     if (bytes < 0) { /* also ENOENT if it is not a link */
         return local_fail(ufs, errno, "reading the link", path, err);
     }
@@ -342,11 +338,6 @@ struct listing {
     char failed_name[LIMIT_NAME_BYTES + 1];
     char link[LIMIT_PATH_BYTES + 1]; /* target of the current entry */
 };
-
-bool local_is_temporary(const char *name)
-{
-    return strncmp(name, UFS_TEMPORARY_PREFIX, strlen(UFS_TEMPORARY_PREFIX)) == 0;
-}
 
 /* Call lstat(2) on an entry and, if it is a link, read its target. */
 static int stat_entry(struct listing *listing, int dir_fd, const char *name, struct stat *out)
@@ -372,7 +363,7 @@ static bool sweep_entry(void *context, int dir_fd, const struct dirent64 *entry)
     int fd;
 
     (void)context;
-    if (!local_is_temporary(entry->d_name)) {
+    if (!ufs_is_temporary(entry->d_name)) {
         return true;
     }
     /* A live writer holds the lock. Use LOCK_SH, because NFS requires a writable descriptor for
@@ -387,16 +378,6 @@ static bool sweep_entry(void *context, int dir_fd, const struct dirent64 *entry)
         (void)unlinkat(dir_fd, entry->d_name, 0);
     }
     return true;
-}
-
-static void sweep_old(const struct listing *listing, int dir_fd, const struct dirent64 *entry)
-{
-    struct stat st;
-
-    if (fstatat(dir_fd, entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
-        times_from_timespec(&st.st_ctim) < listing->leftovers_ns) {
-        (void)sweep_entry(NULL, dir_fd, entry);
-    }
 }
 
 /* Return true if @name is an unmounted file system. These are listed with their last known
@@ -430,8 +411,11 @@ static bool list_entry(void *context, int dir_fd, const struct dirent64 *entry)
     if (is_unmounted(listing, entry->d_name)) {
         return true;
     }
-    if (local_is_temporary(entry->d_name)) {
-        sweep_old(listing, dir_fd, entry);
+    if (ufs_is_temporary(entry->d_name)) {
+        if (fstatat(dir_fd, entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+            times_from_timespec(&st.st_ctim) < listing->leftovers_ns) {
+            (void)sweep_entry(NULL, dir_fd, entry);
+        }
         return true;
     }
     if ((entry->d_type != DT_REG && entry->d_type != DT_DIR && entry->d_type != DT_LNK &&
@@ -514,7 +498,7 @@ static int make_parents(int root_fd, const char *relative)
         memcpy(name, relative, (size_t)(slash - relative));
         name[slash - relative] = '\0';
         fd = make_dir(above, name, &made) == 0 ? open_directory(above, name) : -1;
-        close_quietly(above);
+        local_close_fd(above);
     }
     return fd;
 }
@@ -625,7 +609,7 @@ static enum alx_code local_mkdir(struct ufs *base, const char *path,
         code = alx_fail_posix(err, ALX_ALREADY_EXISTS, EEXIST,
                               "making the directory %.300s: a file has this name", path);
     }
-    close_quietly(fd);
+    local_close_fd(fd);
     return code;
 }
 
@@ -635,11 +619,9 @@ static int make_link(int dir_fd, const char *target, const char *name,
                      const struct ufs_attributes *attributes)
 {
     char temporary[UFS_TEMPORARY_BYTES];
-    uint64_t random;
     int error = 0;
 
-    random_fill(&random, sizeof(random));
-    ufs_temporary_name(random, temporary);
+    ufs_random_name(temporary);
     if (symlinkat(target, dir_fd, temporary) != 0) {
         return -1;
     }
@@ -665,7 +647,7 @@ static enum alx_code local_symlink(struct ufs *base, const char *target, const c
     if (fd < 0 || make_link(fd, target, name, &own) != 0) {
         code = local_fail(ufs, errno, "making the link", path, err);
     }
-    close_quietly(fd);
+    local_close_fd(fd);
     return code;
 }
 
@@ -724,39 +706,27 @@ static enum alx_code local_rename(struct ufs *base, const char *from, const char
     size_t above = (size_t)(strrchr(to, '/') - to) + 1;
     bool same_dir = strncmp(from, to, above) == 0 && strchr(from + above, '/') == NULL;
     int from_fd = local_open_parent(ufs, local_relative(from), false, &from_name);
-    int to_fd = -1;
+    int to_fd;
 
     if (from_fd < 0) {
-        code = local_fail(ufs, errno, "renaming", from, err);
-        goto out;
+        return local_fail(ufs, errno, "renaming", from, err);
     }
-    if (same_dir) {
-        to_fd = from_fd;
-        to_name = to + above;
-    } else {
-        to_fd = local_open_parent(ufs, local_relative(to), false, &to_name);
-    }
+    to_name = to + above;
+    to_fd = same_dir ? from_fd : local_open_parent(ufs, local_relative(to), false, &to_name);
     if (to_fd < 0) {
         code = local_fail(ufs, errno, "renaming to", to, err);
-        goto out;
-    }
-    if (renameat(from_fd, from_name, to_fd, to_name) != 0) {
+    } else if (renameat(from_fd, from_name, to_fd, to_name) != 0) {
         code = local_fail(ufs, errno, "renaming", from, err);
-        goto out;
+    } else {
+        local_mount_renamed(ufs, from, to);
+        /* Sync the destination first, so that a power failure may leave both names but never
+         * neither. */
+        if (local_sync_dir(to_fd) != 0 || (!same_dir && local_sync_dir(from_fd) != 0)) {
+            code = local_fail(ufs, errno, "syncing the directories of", to, err);
+        }
     }
-    local_mount_renamed(ufs, from, to);
-    /* Sync the destination first, so that a power failure may leave both names but never
-     * neither. */
-    if (local_sync_dir(to_fd) != 0 || (!same_dir && local_sync_dir(from_fd) != 0)) {
-        code = local_fail(ufs, errno, "syncing the directories of", to, err);
-    }
-out:
-    if (to_fd >= 0 && !same_dir) {
-        (void)close(to_fd);
-    }
-    if (from_fd >= 0) {
-        (void)close(from_fd);
-    }
+    local_close_fd(same_dir ? -1 : to_fd);
+    (void)close(from_fd);
     return code;
 }
 
@@ -794,15 +764,12 @@ static enum alx_code local_set_attributes(struct ufs *base, const char *path,
                                           struct alx_error *err)
 {
     struct local_ufs *ufs = local_of(base);
-    enum alx_code code;
     const char *name;
     int fd = local_open_parent(ufs, local_relative(path), false, &name);
+    enum alx_code code = fd < 0 ? local_fail(ufs, errno, "looking up", path, err)
+                                : set_attributes_at(ufs, fd, name, path, attributes, err);
 
-    if (fd < 0) {
-        return local_fail(ufs, errno, "looking up", path, err);
-    }
-    code = set_attributes_at(ufs, fd, name, path, attributes, err);
-    (void)close(fd);
+    local_close_fd(fd);
     return code;
 }
 

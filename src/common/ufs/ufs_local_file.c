@@ -23,14 +23,10 @@
 
 #include "common/base/io_memory.h"
 #include "common/base/list.h"
-#include "common/base/random.h"
 #include "common/base/times.h"
 
 #define TEMPORARY_TRIES 16u /* the name may exist, or be swept just before it is locked */
-#define DEFAULT_FILE_MODE 0644
-#define SYS_CACHESTAT                                                                              \
-    451 /* on every architecture but Alpha; headers older than the call lack it  \
-                           */
+#define SYS_CACHESTAT 451   /* on every architecture but Alpha; older headers lack it */
 
 struct local_reader {
     struct ufs_reader base;
@@ -74,14 +70,9 @@ enum alx_code local_open_reader(struct ufs *base, const char *path, struct ufs_r
     if (fd < 0 && errno == ENXIO) { /* a socket, or a device without its driver */
         return alx_fail(err, ALX_FAILED_PRECONDITION, "opening %.300s: not a regular file", path);
     }
-    if (fd < 0) {
+    if (fd < 0 || fstat(fd, &st) != 0) {
+        local_close_fd(fd);
         return local_fail(ufs, errno, "opening", path, err);
-    }
-    if (fstat(fd, &st) != 0) {
-        enum alx_code code = local_fail(ufs, errno, "opening", path, err);
-
-        (void)close(fd);
-        return code;
     }
     if (!S_ISREG(st.st_mode)) {
         (void)close(fd);
@@ -192,11 +183,7 @@ enum alx_code local_file_stat(struct ufs_reader *base, struct ufs_status *out,
 
 int local_file_fd(const struct ufs_reader *base)
 {
-    const struct local_reader *reader =
-        (const struct local_reader *)(const void *)((const char *)base -
-                                                    offsetof(struct local_reader, base));
-
-    return reader->fd;
+    return container_of(base, struct local_reader, base)->fd;
 }
 
 void local_file_close(struct ufs_reader *base)
@@ -209,14 +196,9 @@ void local_file_close(struct ufs_reader *base)
 
 static void writer_free(struct local_writer *writer)
 {
-    if (writer->fd >= 0) {
-        (void)close(writer->fd);
-    }
-    if (writer->dir_fd >= 0) {
-        (void)close(writer->dir_fd);
-    }
-    free((char *)(uintptr_t)writer->attributes.owner);
-    free((char *)(uintptr_t)writer->attributes.group);
+    local_close_fd(writer->fd);
+    local_close_fd(writer->dir_fd);
+    ufs_attributes_deinit(&writer->attributes);
     free(writer);
 }
 
@@ -224,11 +206,9 @@ static void writer_free(struct local_writer *writer)
 static int open_temporary(struct local_writer *writer)
 {
     for (unsigned i = 0; i < TEMPORARY_TRIES; i++) {
-        uint64_t random;
         struct stat st;
 
-        random_fill(&random, sizeof(random));
-        ufs_temporary_name(random, writer->temporary);
+        ufs_random_name(writer->temporary);
         writer->fd = openat(writer->dir_fd, writer->temporary,
                             O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
         if (writer->fd < 0) {
@@ -256,31 +236,13 @@ static bool is_in_place(const struct local_writer *writer)
 
 static int open_file(struct local_writer *writer)
 {
-    if (!local_is_temporary(writer->name) || strlen(writer->name) >= sizeof(writer->temporary)) {
+    if (!ufs_is_temporary(writer->name) || strlen(writer->name) >= sizeof(writer->temporary)) {
         return open_temporary(writer);
     }
     memcpy(writer->temporary, writer->name, strlen(writer->name) + 1);
     writer->fd =
         openat(writer->dir_fd, writer->name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     return writer->fd >= 0 ? 0 : -1;
-}
-
-static bool copy_attributes(struct local_writer *writer, const struct ufs_attributes *attributes)
-{
-    writer->attributes = *attributes;
-    writer->attributes.owner = NULL;
-    writer->attributes.group = NULL;
-    if (writer->attributes.mode == -1) {
-        writer->attributes.mode = DEFAULT_FILE_MODE;
-    }
-    if (attributes->owner != NULL) {
-        writer->attributes.owner = strdup(attributes->owner);
-    }
-    if (attributes->group != NULL) {
-        writer->attributes.group = strdup(attributes->group);
-    }
-    return (attributes->owner == NULL || writer->attributes.owner != NULL) &&
-           (attributes->group == NULL || writer->attributes.group != NULL);
 }
 
 enum alx_code local_create(struct ufs *base, const char *path,
@@ -298,37 +260,25 @@ enum alx_code local_create(struct ufs *base, const char *path,
     }
     writer->ufs = ufs;
     writer->fd = -1;
-    writer->dir_fd = -1;
     memcpy(writer->path, path, path_bytes);
-    if (!copy_attributes(writer, attributes)) {
-        code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "creating %.300s: out of memory", path);
-        goto out;
-    }
-    writer->dir_fd =
-        local_open_parent(ufs, local_relative(writer->path),
-                          !local_is_temporary(strrchr(writer->path, '/') + 1), &writer->name);
+    writer->dir_fd = local_open_parent(ufs, local_relative(writer->path),
+                                       !ufs_is_temporary(path_name(path)), &writer->name);
     if (writer->dir_fd < 0) {
         code = local_fail(ufs, errno, "opening the directory of", path, err);
-        goto out;
-    }
-    /* Fail early, before any data is written. The commit makes the final check. */
-    if (fstatat(writer->dir_fd, writer->name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
-        S_ISDIR(st.st_mode)) {
+    } else if (!ufs_attributes_init(&writer->attributes, attributes)) {
+        code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "creating %.300s: out of memory", path);
+    } else if (fstatat(writer->dir_fd, writer->name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+               S_ISDIR(st.st_mode)) {
+        /* Fail early, before any data is written. The commit makes the final check. */
         code = alx_fail_posix(err, ALX_ALREADY_EXISTS, EISDIR,
                               "creating %.300s: a directory has this name", path);
-        goto out;
-    }
-    if (open_file(writer) != 0) {
+    } else if (open_file(writer) != 0) {
         code = local_fail(ufs, errno, "creating", path, err);
-        goto out;
+    } else {
+        *out_writer = &writer->base;
+        return ALX_OK;
     }
-    *out_writer = &writer->base;
-    writer = NULL;
-    code = ALX_OK;
-out:
-    if (writer != NULL) {
-        writer_free(writer);
-    }
+    writer_free(writer);
     return code;
 }
 
@@ -380,12 +330,10 @@ enum alx_code local_commit(struct ufs_writer *base, struct ufs_status *out, stru
     enum alx_code code = ALX_OK;
     struct stat st;
 
-    if (writer->failed != 0) {
-        code = local_fail(writer->ufs, writer->failed, verb, writer->path, err);
-    } else if (publish(writer, &verb) != 0) {
-        code = local_fail(writer->ufs, errno, verb, writer->path, err);
-    }
-    if (code != ALX_OK) {
+    if (writer->failed != 0 || publish(writer, &verb) != 0) {
+        int error = writer->failed != 0 ? writer->failed : errno;
+
+        code = local_fail(writer->ufs, error, verb, writer->path, err);
         local_abort(base);
         return code;
     }

@@ -46,6 +46,11 @@ int local_open_root(struct local_ufs *ufs);
  * link (ELOOP or ENOTDIR), except that O_PATH | O_NOFOLLOW opens a final link itself. */
 int local_openat(struct local_ufs *ufs, const char *path, int flags);
 
+/* Call fstat(2) on @path, opened with O_PATH | O_NOFOLLOW | @flags. Returns 0, or -1 with errno. */
+int local_stat_path(struct local_ufs *ufs, const char *path, int flags, struct stat *out);
+/* Close @fd, preserving errno. -1 is a no-op. */
+void local_close_fd(int fd);
+
 /* Like local_openat(), relative to any directory. */
 int local_open_plain(int dir_fd, const char *relative, int flags);
 
@@ -59,6 +64,8 @@ int local_check_mount(struct local_ufs *ufs, int root_fd, int fd, const char *pa
 /* Record that @directory has entries, which a later mount over it would hide. */
 void local_mount_found(struct local_ufs *ufs, const char *directory);
 void local_mount_renamed(struct local_ufs *ufs, const char *from, const char *to);
+/* Hash all mounts above, at and below the root. */
+uint64_t local_hash_mounts(const struct local_ufs *ufs);
 /* Get the UFS-relative mount point of the file system expected at @path. */
 void local_mount_path(struct local_ufs *ufs, const char *path, char out[PATH_BUFFER_BYTES]);
 
@@ -100,8 +107,6 @@ int local_apply(int dir_fd, const char *name, const struct ufs_attributes *attri
 
 /* Sync a directory. Returns 0, or -1 with errno. */
 int local_sync_dir(int dir_fd);
-
-bool local_is_temporary(const char *name);
 
 enum alx_code local_watch_open(struct ufs *ufs, const char *path, struct ufs_watch **out_watch,
                                struct alx_error *err);

@@ -31,27 +31,19 @@
 
 struct local_mount {
     struct list_node link;
-    uint64_t key;           /* mount id from statx(2); 0 if not known yet */
-    uint32_t id, parent_id; /* mountinfo ids of this mount and its parent */
-    bool used;              /* a call has accessed it */
-    bool covers;            /* hides entries found earlier; not yet acknowledged */
-    char *identity;         /* identifies the file system across remounts */
-    char *point;            /* mount point as seen by this process */
-    char *path;             /* mount point within the UFS; "/" if it holds the root */
+    uint64_t key;                    /* mount id from statx(2); 0 if not known yet */
+    uint32_t id, parent_id;          /* mountinfo ids of this mount and its parent */
+    bool used;                       /* a call has accessed it */
+    bool covers;                     /* hides entries found earlier; not yet acknowledged */
+    uint64_t hash;                   /* of its line in mountinfo */
+    const char *type, *source, *top; /* identify the file system across remounts */
+    const char *point;               /* mount point as seen by this process */
+    const char *path;                /* mount point within the UFS; "/" if it holds the root */
     /* Status of @path, saved for use while the file system is unmounted. */
     bool has_status;
     struct ufs_status status;
+    char line[]; /* holds the strings above */
 };
-
-static void mount_free(struct local_mount *mount)
-{
-    if (mount != NULL) {
-        free(mount->identity);
-        free(mount->point);
-        free(mount->path);
-        free(mount);
-    }
-}
 
 void local_mounts_init(struct local_mounts *mounts)
 {
@@ -65,14 +57,12 @@ void local_mounts_init(struct local_mounts *mounts)
 void local_mounts_deinit(struct local_mounts *mounts)
 {
     while (!list_empty(&mounts->list)) {
-        mount_free(container_of(list_pop_front(&mounts->list), struct local_mount, link));
+        free(container_of(list_pop_front(&mounts->list), struct local_mount, link));
     }
     for (size_t i = 0; i < LOCAL_FOUND_LEVELS; i++) {
         map_deinit(&mounts->found[i]);
     }
-    if (mounts->list_fd >= 0) {
-        (void)close(mounts->list_fd);
-    }
+    local_close_fd(mounts->list_fd);
     pthread_mutex_destroy(&mounts->list_lock);
     pthread_rwlock_destroy(&mounts->lock);
 }
@@ -103,84 +93,84 @@ static const char *path_in_ufs(const char *root, const char *point)
     return path_has_prefix(root, point) ? "/" : path_has_prefix(point, root) ? point + bytes : NULL;
 }
 
-/* Parse and modify one line of /proc/self/mountinfo (proc(5)). Returns NULL if the mount is
- * unrelated to this UFS or memory runs out. */
-static struct local_mount *parse_mount_line(char *line, const char *root)
+/* Parse mount->line, from /proc/self/mountinfo (proc(5)), in place. Returns false if the mount is
+ * unrelated to this UFS. */
+static bool parse_mount(struct local_mount *mount, const char *root)
 {
-    char *rest = strstr(line, " - "), *device, *top, *point, *type, *source, *save = NULL;
-    struct local_mount *mount = calloc(1, sizeof(*mount));
-    const char *path = NULL;
+    char *rest = strstr(mount->line, " - "), *device, *point, *save = NULL;
 
-    if (mount == NULL || rest == NULL ||
-        sscanf(line, "%" SCNu32 " %" SCNu32, &mount->id, &mount->parent_id) != 2) {
-        mount_free(mount);
-        return NULL;
+    mount->hash = hash_bytes(mount->line, strlen(mount->line));
+    if (rest == NULL ||
+        sscanf(mount->line, "%" SCNu32 " %" SCNu32, &mount->id, &mount->parent_id) != 2) {
+        return false;
     }
     *rest = '\0';
-    (void)strtok_r(line, " ", &save);
+    (void)strtok_r(mount->line, " ", &save);
     (void)strtok_r(NULL, " ", &save);
     device = strtok_r(NULL, " ", &save);
-    top = strtok_r(NULL, " ", &save);
-    point = strtok_r(NULL, " ", &save);
-    type = strtok_r(rest + 3, " ", &save);
-    source = strtok_r(NULL, " ", &save);
-    if (point != NULL && source != NULL) {
-        unescape(point);
-        path = path_in_ufs(root, point);
+    mount->top = strtok_r(NULL, " ", &save);
+    mount->point = point = strtok_r(NULL, " ", &save);
+    mount->type = strtok_r(rest + 3, " ", &save);
+    mount->source = strtok_r(NULL, " ", &save);
+    if (point == NULL || mount->source == NULL) {
+        return false;
     }
-    if (path != NULL) {
-        /* Identify a tmpfs or ramfs by device number, since each mount is a new file system.
-         * Identify others by source, since their device numbers can change. */
-        bool memory = strcmp(type, "tmpfs") == 0 || strcmp(type, "ramfs") == 0;
-
-        mount->point = strdup(point);
-        mount->path = strdup(path);
-        if (asprintf(&mount->identity, "%s %s %s", type, memory ? device : source, top) < 0) {
-            mount->identity = NULL;
-        }
+    /* Identify a tmpfs or ramfs by device number, since each mount is a new file system. Identify
+     * others by source, since their device numbers can change. */
+    if (strcmp(mount->type, "tmpfs") == 0 || strcmp(mount->type, "ramfs") == 0) {
+        mount->source = device;
     }
-    if (mount->point == NULL || mount->path == NULL || mount->identity == NULL) {
-        mount_free(mount);
-        return NULL;
-    }
-    return mount;
+    unescape(point);
+    mount->path = path_in_ufs(root, point);
+    return mount->path != NULL;
 }
 
-/* Read all mounts at, above and below @root. */
-static void read_mounts(const char *root, struct list_node *out)
+/* Read all mounts at, above and below the root. Returns false if the root cannot be opened. */
+static bool read_mounts(const struct local_ufs *ufs, struct list_node *out)
 {
-    FILE *file = fopen("/proc/self/mountinfo", "re");
+    char self[40], root[PATH_MAX] = "", *line = NULL;
+    int fd = open(ufs->root, O_PATH | O_DIRECTORY | O_CLOEXEC);
     size_t capacity = 0;
-    char *line = NULL;
+    FILE *file;
 
+    /* mountinfo has paths with links resolved. */
+    (void)snprintf(self, sizeof(self), "/proc/self/fd/%d", fd);
+    (void)!readlink(self, root, sizeof(root) - 1); /* on failure, it stays empty */
+    local_close_fd(fd);
     list_init(out);
+    file = root[0] == '/' ? fopen("/proc/self/mountinfo", "re") : NULL;
     while (file != NULL && getline(&line, &capacity, file) > 0) {
-        struct local_mount *mount = parse_mount_line(line, root);
+        struct local_mount *mount = calloc(1, sizeof(*mount) + strlen(line) + 1);
 
         if (mount != NULL) {
+            memcpy(mount->line, line, strlen(line));
+        }
+        if (mount != NULL && parse_mount(mount, root)) {
             list_push_back(out, &mount->link);
+        } else {
+            free(mount);
         }
     }
     free(line);
     if (file != NULL) {
         (void)fclose(file); /* read-only */
     }
+    return root[0] == '/';
 }
 
-/* Get the root's path with links resolved, as it appears in mountinfo. */
-static bool find_root(const struct local_ufs *ufs, char out[PATH_MAX])
+uint64_t local_hash_mounts(const struct local_ufs *ufs)
 {
-    char self[40];
-    int fd = open(ufs->root, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    ssize_t bytes;
+    struct list_node now;
+    uint64_t hash = 0;
 
-    (void)snprintf(self, sizeof(self), "/proc/self/fd/%d", fd);
-    bytes = fd < 0 ? -1 : readlink(self, out, PATH_MAX - 1);
-    if (fd >= 0) {
-        (void)close(fd);
+    (void)read_mounts(ufs, &now); /* a missing root has none */
+    list_for_each_safe (node, &now) {
+        struct local_mount *mount = container_of(node, struct local_mount, link);
+
+        hash = hash * 31 + mount->hash;
+        free(mount);
     }
-    out[bytes < 0 ? 0 : bytes] = '\0';
-    return out[0] == '/';
+    return hash;
 }
 
 /* --- Directories known to have entries --- */
@@ -295,7 +285,8 @@ static struct local_mount *find_mount(const struct list_node *list, uint32_t id)
 
 static bool is_same(const struct local_mount *mount, const struct local_mount *other)
 {
-    return strcmp(mount->point, other->point) == 0 && strcmp(mount->identity, other->identity) == 0;
+    return strcmp(mount->point, other->point) == 0 && strcmp(mount->type, other->type) == 0 &&
+           strcmp(mount->source, other->source) == 0 && strcmp(mount->top, other->top) == 0;
 }
 
 /* Return the known mount that matches @mount, or NULL if it is new. */
@@ -320,7 +311,7 @@ static void forget_hidden(struct local_mounts *mounts, const struct local_mount 
 
         if (is_same(old, mount) || (old->used && path_has_prefix(old->path, mount->path))) {
             list_remove(node);
-            mount_free(old);
+            free(old);
         }
     }
 }
@@ -334,9 +325,7 @@ static void note_status(const struct local_ufs *ufs, struct local_mount *mount)
         root_fd >= 0 &&
         fstatat(root_fd, local_relative(mount->path), &st, AT_SYMLINK_NOFOLLOW) == 0 &&
         ufs_posix_status(&st, &mount->status);
-    if (root_fd >= 0) {
-        (void)close(root_fd);
-    }
+    local_close_fd(root_fd);
 }
 
 /* Record that @path resolved to mountinfo entry @now. Returns false if the expected file system is
@@ -385,15 +374,10 @@ static struct local_mount *add_unlisted(struct list_node *list, uint32_t id)
     if (mount != NULL) {
         mount->id = id;
         mount->parent_id = UINT32_MAX;
-        mount->identity = strdup("");
-        mount->point = strdup("/");
-        mount->path = strdup("/");
+        mount->type = mount->source = mount->top = "";
+        mount->point = mount->path = "/";
+        list_push_back(list, &mount->link);
     }
-    if (mount == NULL || mount->identity == NULL || mount->point == NULL || mount->path == NULL) {
-        mount_free(mount);
-        return NULL;
-    }
-    list_push_back(list, &mount->link);
     return mount;
 }
 
@@ -410,14 +394,14 @@ static void merge_other_mounts(struct local_mounts *mounts, struct list_node *no
         }
         if (!present) {
             list_remove(node);
-            mount_free(old);
+            free(old);
         }
     }
     while (!list_empty(now)) {
         struct local_mount *mount = container_of(list_pop_front(now), struct local_mount, link);
 
         if (find_same(mounts, mount) != NULL) {
-            mount_free(mount);
+            free(mount);
         } else {
             mount->covers = was_found(mounts, mount->path);
             list_push_back(&mounts->list, &mount->link);
@@ -428,13 +412,11 @@ static void merge_other_mounts(struct local_mounts *mounts, struct list_node *no
 static bool revalidate_mount(struct local_ufs *ufs, uint32_t id, const char *path, uint64_t key)
 {
     struct list_node now;
-    char root[PATH_MAX];
     bool known;
 
-    if (!find_root(ufs, root)) {
+    if (!read_mounts(ufs, &now)) {
         return true; /* the next call reports the error */
     }
-    read_mounts(root, &now);
     pthread_rwlock_wrlock(&ufs->mounts.lock);
     struct local_mount *mount = find_mount(&now, id);
     bool listed = mount != NULL;
@@ -442,7 +424,7 @@ static bool revalidate_mount(struct local_ufs *ufs, uint32_t id, const char *pat
     known = mount == NULL || accept_mount(ufs, mount, path, key);
     if (!listed && !known) { /* it lies under the unmounted file system */
         list_remove(&mount->link);
-        mount_free(mount);
+        free(mount);
     }
     /* Record the other mounts before any entry is found in them. */
     merge_other_mounts(&ufs->mounts, &now);
@@ -482,7 +464,7 @@ static bool check_mount(struct local_ufs *ufs, int fd, const char *path)
  * root fails. */
 static int open_nearest(int root_fd, const char *path)
 {
-    char at[PATH_BUFFER_BYTES], above[PATH_BUFFER_BYTES];
+    char at[PATH_BUFFER_BYTES];
     bool itself = errno == ENOTDIR; /* @path may be a bind-mounted file */
 
     for (;; path = at) {
@@ -498,8 +480,7 @@ static int open_nearest(int root_fd, const char *path)
                 return fd;
             }
         }
-        path_parent(path, above);
-        memcpy(at, above, strlen(above) + 1);
+        path_parent(path, at);
         itself = true;
     }
 }
@@ -572,9 +553,7 @@ struct local_unmounted *local_find_unmounted(struct local_ufs *ufs, const char *
             at = &unmounted->next;
             continue;
         }
-        if (fd >= 0) {
-            (void)close(fd);
-        }
+        local_close_fd(fd);
         *at = unmounted->next;
         free(unmounted);
     }
@@ -582,21 +561,6 @@ struct local_unmounted *local_find_unmounted(struct local_ufs *ufs, const char *
 }
 
 /* --- Reporting new mounts --- */
-
-static void note_new_mounts(struct local_ufs *ufs)
-{
-    struct local_mounts *mounts = &ufs->mounts;
-    struct list_node now;
-    char root[PATH_MAX];
-
-    if (!find_root(ufs, root)) {
-        return;
-    }
-    read_mounts(root, &now);
-    pthread_rwlock_wrlock(&mounts->lock);
-    merge_other_mounts(mounts, &now);
-    pthread_rwlock_unlock(&mounts->lock);
-}
 
 /* Return true if the mount table has changed since the last call. */
 static bool have_mounts_changed(struct local_mounts *mounts)
@@ -614,11 +578,14 @@ bool local_covered(struct ufs *base, char *out_path)
 {
     struct local_ufs *ufs = container_of(base, struct local_ufs, base);
     struct local_mounts *mounts = &ufs->mounts;
+    struct list_node now;
     bool found = false;
 
     pthread_mutex_lock(&mounts->list_lock);
-    if (have_mounts_changed(mounts)) {
-        note_new_mounts(ufs);
+    if (have_mounts_changed(mounts) && read_mounts(ufs, &now)) {
+        pthread_rwlock_wrlock(&mounts->lock);
+        merge_other_mounts(mounts, &now);
+        pthread_rwlock_unlock(&mounts->lock);
     }
     pthread_mutex_unlock(&mounts->list_lock);
     pthread_rwlock_rdlock(&mounts->lock);

@@ -248,60 +248,13 @@ static enum alx_code watch_todo(struct local_watch *watch, struct alx_error *err
     return code;
 }
 
-/* --- Mount changes --- */
-
-/* Decode the \NNN escapes of a mountinfo path in place. */
-static void unescape(char *path)
-{
-    char *out = path;
-
-    for (const char *at = path; *at != '\0'; out++) {
-        if (at[0] == '\\' && at[1] >= '0' && at[1] <= '3' && at[2] != '\0' && at[3] != '\0') {
-            *out = (char)((at[1] - '0') << 6 | (at[2] - '0') << 3 | (at[3] - '0'));
-            at += 4;
-        } else {
-            *out = *at++;
-        }
-    }
-    *out = '\0';
-}
-
-/* Hash all mounts above, at and below the root. */
-static uint64_t hash_mounts(const struct local_ufs *ufs)
-{
-    FILE *mounts = fopen("/proc/self/mountinfo", "re");
-    char *root = realpath(ufs->root, NULL), *line = NULL, point[PATH_BUFFER_BYTES];
-    size_t capacity = 0;
-    uint64_t hash = 0;
-
-    while (mounts != NULL && root != NULL && getline(&line, &capacity, mounts) > 0) {
-        if (sscanf(line, "%*s %*s %*s %*s %4095s", point) == 1) {
-            unescape(point);
-            if (path_has_prefix(point, root) || path_has_prefix(root, point)) {
-                hash = hash * 31 + hash_bytes(line, strlen(line));
-            }
-        }
-    }
-    if (mounts != NULL) {
-        (void)fclose(mounts); /* read-only */
-    }
-    free(line);
-    free(root);
-    return hash;
-}
-
 /* Return true if the top path still names the watched directory. */
 static bool is_in_place(struct local_watch *watch)
 {
     struct stat st;
-    int fd = local_openat(watch->ufs, watch->top->path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    bool same =
-        fd >= 0 && fstat(fd, &st) == 0 && st.st_dev == watch->device && st.st_ino == watch->inode;
 
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return same;
+    return local_stat_path(watch->ufs, watch->top->path, 0, &st) == 0 &&
+           st.st_dev == watch->device && st.st_ino == watch->inode;
 }
 
 /* --- Events --- */
@@ -314,7 +267,7 @@ static enum alx_code handle_event(struct local_watch *watch, struct node *node,
     struct ufs_event change = {.directory = node->path, .name = event->name};
     char path[PATH_BUFFER_BYTES];
 
-    if (local_is_temporary(event->name) || !path_join(node->path, event->name, path)) {
+    if (ufs_is_temporary(event->name) || !path_join(node->path, event->name, path)) {
         return ALX_OK;
     }
     if ((event->mask & IN_ISDIR) != 0) {
@@ -376,7 +329,7 @@ enum alx_code local_watch_wait(struct ufs_watch *base, uint32_t timeout_ms, ufs_
     enum alx_code code = ALX_OK;
 
     if (poll(fds, 2, (int)timeout_ms) > 0 && fds[1].revents != 0 &&
-        hash_mounts(watch->ufs) != watch->mounts) {
+        local_hash_mounts(watch->ufs) != watch->mounts) {
         return fail_missed(err, "something was mounted or unmounted");
     }
     for (unsigned i = 0; code == ALX_OK && i < READS_MAX; i++) {
@@ -400,14 +353,10 @@ void local_watch_close(struct ufs_watch *base)
 {
     struct local_watch *watch = container_of(base, struct local_watch, base);
 
-    if (watch->events_fd >= 0) {
-        (void)close(watch->events_fd); /* drops all watches at once */
-    }
+    local_close_fd(watch->events_fd); /* drops all watches at once */
     watch->events_fd = -1;
     remove_tree(watch, watch->top);
-    if (watch->mounts_fd >= 0) {
-        (void)close(watch->mounts_fd);
-    }
+    local_close_fd(watch->mounts_fd);
     map_deinit(&watch->by_wd);
     map_deinit(&watch->by_path);
     free(watch);
@@ -415,8 +364,7 @@ void local_watch_close(struct ufs_watch *base)
 
 static enum alx_code init_watch(struct local_watch *watch, const char *path, struct alx_error *err)
 {
-    struct stat st = {0};
-    int fd, error;
+    struct stat st;
 
     watch->events_fd = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
     if (watch->events_fd < 0 && errno == EMFILE) {
@@ -427,14 +375,9 @@ static enum alx_code init_watch(struct local_watch *watch, const char *path, str
     if (watch->events_fd < 0 || watch->mounts_fd < 0) {
         return alx_from_errno(err, errno, "watching %.200s%.200s", watch->ufs->root, path);
     }
-    watch->mounts = hash_mounts(watch->ufs);
-    fd = local_openat(watch->ufs, path, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    error = fd < 0 || fstat(fd, &st) != 0 ? errno : 0;
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    if (error != 0) {
-        return local_fail(watch->ufs, error, "watching", path, err);
+    watch->mounts = local_hash_mounts(watch->ufs);
+    if (local_stat_path(watch->ufs, path, O_DIRECTORY, &st) != 0) {
+        return local_fail(watch->ufs, errno, "watching", path, err);
     }
     watch->device = st.st_dev;
     watch->inode = st.st_ino;

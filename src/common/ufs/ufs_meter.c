@@ -14,11 +14,7 @@ static _Thread_local struct {
 } running[NESTED_MAX];
 static _Thread_local unsigned nested;
 
-static const char *const works[] = {
-#define UFS_WORK_NAME(name, text) text,
-    UFS_WORK_MAP(UFS_WORK_NAME)
-#undef UFS_WORK_NAME
-};
+static const char *const works[UFS_WORKS] = {"Status", "List", "Open", "Read", "Write", "Change"};
 
 static const char *uri_of(struct ufs_meter *meter)
 {

@@ -9,20 +9,14 @@
 #include "common/conf/conf.h"
 #include "common/metrics/metrics.h"
 
-/* X(enum suffix, operation in the metric) */
-#define UFS_WORK_MAP(X)                                                                            \
-    X(STATUS, "Status")                                                                            \
-    X(LIST, "List")                                                                                \
-    X(OPEN, "Open")                                                                                \
-    X(READ, "Read")                                                                                \
-    X(WRITE, "Write")                                                                              \
-    X(CHANGE, "Change") /* namespace and attribute changes */
-
 enum ufs_work {
-#define UFS_WORK_ENUM(name, text) UFS_WORK_##name,
-    UFS_WORK_MAP(UFS_WORK_ENUM)
-#undef UFS_WORK_ENUM
-        UFS_WORKS,
+    UFS_WORK_STATUS,
+    UFS_WORK_LIST,
+    UFS_WORK_OPEN,
+    UFS_WORK_READ,
+    UFS_WORK_WRITE,
+    UFS_WORK_CHANGE, /* namespace and attribute changes */
+    UFS_WORKS,
 };
 
 /* Embedded in struct ufs, zero-initialised. The metrics are created on first use. */

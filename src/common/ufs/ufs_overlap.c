@@ -6,6 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/chars.h"
 #include "common/conf/conf.h"
 #include "common/ufs/ufs_driver.h"
 
@@ -28,11 +29,8 @@ static const char *without_scheme(const char *uri)
 
 static bool is_at_or_above(const char *upper, const char *lower)
 {
-    size_t bytes = strlen(upper);
+    size_t bytes = chars_trim_end(upper, strlen(upper), "/");
 
-    while (bytes > 0 && upper[bytes - 1] == '/') {
-        bytes--;
-    }
     return strncmp(upper, lower, bytes) == 0 && (lower[bytes] == '\0' || lower[bytes] == '/');
 }
 

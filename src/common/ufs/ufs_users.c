@@ -34,60 +34,51 @@ struct slot {
 
 static _Thread_local struct slot cache[2][CACHE_SLOTS];
 
-/* Result of a passwd or group lookup. @name points into the lookup's buffer. */
+/* Result of a passwd or group lookup. */
 struct record {
     uint32_t id;
-    const char *name;
+    char name[UFS_USER_BYTES]; /* "" if it does not fit */
 };
 
+/* Returns 0 or an errno. */
 static int query(enum kind kind, const char *name, uint32_t id, char *buffer, size_t bytes,
-                 struct record *out, bool *out_found)
+                 struct record *out)
 {
+    struct passwd user_entry, *user = NULL;
+    struct group group_entry, *group = NULL;
+    int error;
+
     if (kind == KIND_USER) {
-        struct passwd entry, *found = NULL;
-        int error = name != NULL ? getpwnam_r(name, &entry, buffer, bytes, &found)
-                                 : getpwuid_r(id, &entry, buffer, bytes, &found);
-
-        *out_found = found != NULL;
-        if (found != NULL) {
-            *out = (struct record){.id = entry.pw_uid, .name = entry.pw_name};
-        }
-        return error;
+        error = name != NULL ? getpwnam_r(name, &user_entry, buffer, bytes, &user)
+                             : getpwuid_r(id, &user_entry, buffer, bytes, &user);
+    } else {
+        error = name != NULL ? getgrnam_r(name, &group_entry, buffer, bytes, &group)
+                             : getgrgid_r(id, &group_entry, buffer, bytes, &group);
     }
-    struct group entry, *found = NULL;
-    int error = name != NULL ? getgrnam_r(name, &entry, buffer, bytes, &found)
-                             : getgrgid_r(id, &entry, buffer, bytes, &found);
-
-    *out_found = found != NULL;
-    if (found != NULL) {
-        *out = (struct record){.id = entry.gr_gid, .name = entry.gr_name};
+    if (user == NULL && group == NULL) {
+        return error != 0 ? error : ENOENT;
     }
+    out->id = user != NULL ? user->pw_uid : group->gr_gid;
+    name = user != NULL ? user->pw_name : group->gr_name;
+    (void)strcpy(out->name, strlen(name) < UFS_USER_BYTES ? name : "");
     return error;
 }
 
-/* Look up by @name, or by @id if @name is NULL. out->name points into *out_buffer, which the caller
- * frees even on failure. */
-static bool look_up(enum kind kind, const char *name, uint32_t id, struct record *out,
-                    char **out_buffer)
+/* Look up by @name, or by @id if @name is NULL. */
+static bool look_up(enum kind kind, const char *name, uint32_t id, struct record *out)
 {
-    char *buffer = NULL;
-    bool found = false;
     int error = ERANGE;
 
     for (size_t bytes = RECORD_BYTES_FIRST; error == ERANGE && bytes <= RECORD_BYTES_MAX;
          bytes *= 4) {
-        char *larger = realloc(buffer, bytes);
+        char *buffer = malloc(bytes);
 
-        if (larger == NULL) {
-            break;
-        }
-        buffer = larger;
         do {
-            error = query(kind, name, id, buffer, bytes, out, &found);
+            error = buffer != NULL ? query(kind, name, id, buffer, bytes, out) : ENOMEM;
         } while (error == EINTR);
+        free(buffer);
     }
-    *out_buffer = buffer;
-    return error == 0 && found;
+    return error == 0;
 }
 
 static void name_of(enum kind kind, uint32_t id, char out[UFS_USER_BYTES])
@@ -95,17 +86,14 @@ static void name_of(enum kind kind, uint32_t id, char out[UFS_USER_BYTES])
     struct slot *slot = &cache[kind][id & (CACHE_SLOTS - 1)];
     uint64_t now_ms = clock_mono_ms(clock_real());
     struct record record;
-    char *buffer;
 
     if (!slot->used || slot->id != id || now_ms >= slot->expires_ms) {
         *slot = (struct slot){.used = true, .id = id, .expires_ms = now_ms + CACHE_AGE_MS};
-        if (look_up(kind, NULL, id, &record, &buffer) && record.name[0] != '\0' &&
-            strlen(record.name) < UFS_USER_BYTES) {
+        if (look_up(kind, NULL, id, &record) && record.name[0] != '\0') {
             memcpy(slot->name, record.name, strlen(record.name) + 1);
         } else {
             (void)snprintf(slot->name, sizeof(slot->name), "%" PRIu32, id);
         }
-        free(buffer);
     }
     memcpy(out, slot->name, UFS_USER_BYTES);
 }
@@ -113,17 +101,11 @@ static void name_of(enum kind kind, uint32_t id, char out[UFS_USER_BYTES])
 static bool id_of(enum kind kind, const char *name, uint32_t *out_id)
 {
     struct record record;
-    char *buffer;
-    bool found;
+    bool found = user_number(name, &record.id) || look_up(kind, name, 0, &record);
 
-    if (user_number(name, out_id)) {
-        return true;
-    }
-    found = look_up(kind, name, 0, &record, &buffer);
     if (found) {
         *out_id = record.id;
     }
-    free(buffer);
     return found;
 }
 

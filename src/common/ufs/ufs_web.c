@@ -11,6 +11,8 @@
 #include <string.h>
 
 #include "common/base/array.h"
+#include "common/base/chars.h"
+#include "common/base/latch.h"
 #include "common/base/log.h"
 #include "common/base/map.h"
 #include "common/base/times.h"
@@ -153,61 +155,45 @@ static enum alx_code start_request(struct web_ufs *ufs, struct web_request *requ
 
 /* --- Synchronous requests --- */
 
-struct waiter {
-    pthread_mutex_t lock;
-    pthread_cond_t wake;
-    size_t running;
-};
-
 struct waited_request {
     struct web_request web;
-    struct waiter *waiter;
+    struct latch *latch;
 };
 
 static void end_waited(struct web_request *request)
 {
-    struct waiter *waiter = container_of(request, struct waited_request, web)->waiter;
-
-    (void)pthread_mutex_lock(&waiter->lock);
-    if (--waiter->running == 0) {
-        (void)pthread_cond_signal(&waiter->wake);
-    }
-    (void)pthread_mutex_unlock(&waiter->lock);
+    latch_done(container_of(request, struct waited_request, web)->latch);
 }
 
-static enum alx_code start_waited(struct web_ufs *ufs, struct waiter *waiter,
+static enum alx_code start_waited(struct web_ufs *ufs, struct latch *latch,
                                   struct waited_request *request, const char *path,
                                   const char *suffix, struct alx_error *err)
 {
     enum alx_code code;
 
-    request->waiter = waiter;
+    request->latch = latch;
     request->web.done = end_waited;
-    (void)pthread_mutex_lock(&waiter->lock);
-    waiter->running++;
-    (void)pthread_mutex_unlock(&waiter->lock);
+    latch_add(latch);
     code = start_request(ufs, &request->web, path, suffix, err);
     if (code != ALX_OK) {
-        (void)pthread_mutex_lock(&waiter->lock);
-        waiter->running--;
-        (void)pthread_mutex_unlock(&waiter->lock);
+        latch_done(latch);
     }
     return code;
 }
 
-static void wait_for_all(struct waiter *waiter)
+/* Start @request and wait for it. Returns OK if there is a reply, with any status. */
+static enum alx_code run_request(struct web_ufs *ufs, struct waited_request *request,
+                                 const char *path, const char *suffix, struct alx_error *err)
 {
-    (void)pthread_mutex_lock(&waiter->lock);
-    while (waiter->running > 0) {
-        (void)pthread_cond_wait(&waiter->wake, &waiter->lock);
-    }
-    (void)pthread_mutex_unlock(&waiter->lock);
-}
+    struct latch latch;
+    enum alx_code code;
 
-#define WAITER_INIT                                                                                \
-    {                                                                                              \
-        PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0                                     \
-    }
+    latch_init(&latch, 0);
+    code = start_waited(ufs, &latch, request, path, suffix, err);
+    latch_wait(&latch, 0);
+    request->latch = NULL;
+    return code == ALX_OK ? ufs_pass_error(&request->web.http.error, err) : code;
+}
 
 /* --- Confirming a 404 --- */
 
@@ -216,12 +202,10 @@ static void wait_for_all(struct waiter *waiter)
  * exists. */
 static enum alx_code check_root_reply(const struct http_request *root, struct alx_error *err)
 {
-    struct alx_error own = root->error;
-    enum alx_code code = own.code != ALX_OK ? own.code : http_check(root, &own);
+    enum alx_code code = http_check(root, NULL);
 
     if (root->error.code != ALX_OK) {
-        *err = own;
-        return code;
+        return ufs_pass_error(&root->error, err);
     }
     if (code == ALX_NOT_FOUND || (code == ALX_UNAVAILABLE && root->status / 100 != 3)) {
         return alx_fail(err, ALX_UNAVAILABLE,
@@ -233,12 +217,10 @@ static enum alx_code check_root_reply(const struct http_request *root, struct al
 
 static enum alx_code confirm_absence(struct web_ufs *ufs, struct alx_error *err)
 {
-    struct waiter waiter = WAITER_INIT;
     struct waited_request request = {.web = {.http.method = "HEAD", .any_length = true}};
-    enum alx_code code = start_waited(ufs, &waiter, &request, "", "/", err);
+    enum alx_code code = run_request(ufs, &request, "", "/", err);
 
     if (code == ALX_OK) {
-        wait_for_all(&waiter);
         code = check_root_reply(&request.web.http, err);
     }
     deinit_request(&request.web);
@@ -283,8 +265,7 @@ static enum alx_code parse_head_reply(const struct web_request *request, struct 
                                       struct alx_error *err)
 {
     if (request->http.error.code != ALX_OK) {
-        *err = request->http.error;
-        return err->code;
+        return ufs_pass_error(&request->http.error, err);
     }
     if (request->is_directory) {
         *out = directory_status;
@@ -298,7 +279,6 @@ static enum alx_code web_stat(struct ufs *base, const char *path, struct ufs_sta
                               struct alx_error *err)
 {
     struct web_ufs *ufs = web_of(base);
-    struct waiter waiter = WAITER_INIT;
     struct waited_request request = {.web.http.method = "HEAD"};
     enum alx_code code;
 
@@ -306,9 +286,8 @@ static enum alx_code web_stat(struct ufs *base, const char *path, struct ufs_sta
         *out = directory_status; /* checked when the UFS was opened */
         return ALX_OK;
     }
-    code = start_waited(ufs, &waiter, &request, path, "", err);
+    code = run_request(ufs, &request, path, "", err);
     if (code == ALX_OK) {
-        wait_for_all(&waiter);
         code = parse_head_reply(&request.web, out, err);
     }
     deinit_request(&request.web);
@@ -341,30 +320,20 @@ static void deinit_listing(struct listing *listing)
     map_deinit(&listing->seen);
 }
 
-static bool add_child(struct listing *listing, const char *name, bool is_directory)
-{
-    char *copy;
-
-    if (!ARRAY_RESERVE(listing->children, listing->capacity, listing->count + 1)) {
-        return false;
-    }
-    copy = strdup(name);
-    if (copy == NULL) {
-        return false;
-    }
-    listing->children[listing->count++] = (struct child){copy, is_directory};
-    return map_put_text(&listing->seen, copy, strlen(copy), copy);
-}
-
 static bool note_name(void *context, const char *name, bool is_directory)
 {
     struct listing *listing = context;
     size_t length = strlen(name);
+    char *copy = NULL;
 
     if (length > LIMIT_NAME_BYTES || map_get_text(&listing->seen, name, length) != NULL) {
         return true;
     }
-    listing->out_of_memory = !add_child(listing, name, is_directory);
+    if (ARRAY_RESERVE(listing->children, listing->capacity, listing->count + 1)) {
+        copy = strdup(name);
+        listing->children[listing->count++] = (struct child){copy, is_directory};
+    }
+    listing->out_of_memory = copy == NULL || !map_put_text(&listing->seen, copy, length, copy);
     return !listing->out_of_memory;
 }
 
@@ -394,19 +363,10 @@ static enum alx_code read_page(struct web_ufs *ufs, struct http_request *http,
 static enum alx_code list_names(struct web_ufs *ufs, const char *path, struct listing *listing,
                                 struct alx_error *err)
 {
-    struct waiter waiter = WAITER_INIT;
     struct waited_request request = {.web.http.method = "GET"};
     struct http_request *http = &request.web.http;
-    enum alx_code code =
-        start_waited(ufs, &waiter, &request, strcmp(path, "/") == 0 ? "" : path, "/", err);
+    enum alx_code code = run_request(ufs, &request, strcmp(path, "/") == 0 ? "" : path, "/", err);
 
-    if (code == ALX_OK) {
-        wait_for_all(&waiter);
-        code = http->error.code;
-        if (code != ALX_OK) {
-            *err = http->error;
-        }
-    }
     if (code == ALX_OK) {
         code = http_check(http, err);
     }
@@ -431,9 +391,10 @@ struct heads {
 
 static enum alx_code send_heads(struct heads *heads, struct alx_error *err)
 {
-    struct waiter waiter = WAITER_INIT;
+    struct latch latch;
     enum alx_code code = ALX_OK;
 
+    latch_init(&latch, 0);
     for (size_t i = 0; i < heads->count && code == ALX_OK; i++) {
         char child_path[LIMIT_PATH_BYTES + LIMIT_NAME_BYTES + 2];
 
@@ -442,10 +403,10 @@ static enum alx_code send_heads(struct heads *heads, struct alx_error *err)
             (void)snprintf(child_path, sizeof(child_path), "%s/%s",
                            strcmp(heads->path, "/") == 0 ? "" : heads->path,
                            heads->children[i].name);
-            code = start_waited(heads->ufs, &waiter, &heads->requests[i], child_path, "", err);
+            code = start_waited(heads->ufs, &latch, &heads->requests[i], child_path, "", err);
         }
     }
-    wait_for_all(&waiter);
+    latch_wait(&latch, 0);
     return code;
 }
 
@@ -453,9 +414,7 @@ static enum alx_code send_heads(struct heads *heads, struct alx_error *err)
 static enum alx_code confirm_heads(const struct heads *heads, struct alx_error *err)
 {
     for (size_t i = 0; i < heads->count; i++) {
-        struct alx_error own;
-
-        if (http_check(&heads->requests[i].web.http, &own) == ALX_NOT_FOUND) {
+        if (http_check(&heads->requests[i].web.http, NULL) == ALX_NOT_FOUND) {
             return confirm_absence(heads->ufs, err) == ALX_NOT_FOUND ? ALX_OK : err->code;
         }
     }
@@ -756,12 +715,9 @@ static enum alx_code web_open(const char *scheme, const char *root,
                               struct ufs **out_ufs, struct alx_error *err)
 {
     struct web_ufs *ufs = calloc(1, sizeof(*ufs));
-    size_t length = strlen(root);
+    size_t length = chars_trim_end(root, strlen(root), "/");
     enum alx_code code;
 
-    while (length > 0 && root[length - 1] == '/') {
-        length--;
-    }
     if (ufs == NULL || asprintf(&ufs->url, "%s://%.*s", scheme, (int)length, root) < 0) {
         free(ufs);
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "opening a web server: out of memory");
@@ -778,15 +734,6 @@ static enum alx_code web_open(const char *scheme, const char *root,
     return ALX_OK;
 }
 
-static enum alx_code web_space(struct ufs *ufs, int64_t *out_total_bytes, int64_t *out_used_bytes,
-                               struct alx_error *err)
-{
-    (void)ufs;
-    (void)err;
-    *out_total_bytes = *out_used_bytes = -1;
-    return ALX_OK;
-}
-
 const struct ufs_driver ufs_web_driver = {
     .can = {.directories = true, .async = true},
     .open = web_open,
@@ -798,5 +745,5 @@ const struct ufs_driver ufs_web_driver = {
     .read_start = web_read_start,
     .reader_stat = web_reader_stat,
     .reader_close = web_reader_close,
-    .space = web_space,
+    .space = ufs_space_unknown,
 };

@@ -6,30 +6,10 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/chars.h"
 #include "common/http/text.h"
 
 /* --- HTML text --- */
-
-/* Write a character as UTF-8, which is never longer than its entity. */
-static char *put_utf8(char *to, unsigned long code)
-{
-    if (code < 0x80) {
-        *to++ = (char)code;
-    } else if (code < 0x800) {
-        *to++ = (char)(0xC0 | code >> 6);
-        *to++ = (char)(0x80 | (code & 0x3F));
-    } else if (code < 0x10000) {
-        *to++ = (char)(0xE0 | code >> 12);
-        *to++ = (char)(0x80 | (code >> 6 & 0x3F));
-        *to++ = (char)(0x80 | (code & 0x3F));
-    } else {
-        *to++ = (char)(0xF0 | code >> 18);
-        *to++ = (char)(0x80 | (code >> 12 & 0x3F));
-        *to++ = (char)(0x80 | (code >> 6 & 0x3F));
-        *to++ = (char)(0x80 | (code & 0x3F));
-    }
-    return to;
-}
 
 /* Decode an entity such as "&amp;" or "&#39;" and set *out_bytes to its length. Returns 0 if it is
  * not one that file names need. */
@@ -66,16 +46,13 @@ static char *decode(char *text)
         unsigned long code = *from == '&' ? parse_entity(from, &bytes) : 0;
 
         if (code != 0) {
-            to = put_utf8(to, code);
+            to += utf8_put(to, (uint32_t)code); /* never longer than the entity */
             from += bytes;
         } else {
             *to++ = *from++;
         }
     }
-    while (to > begin && strchr(" \t\r\n", to[-1]) != NULL) {
-        to--;
-    }
-    *to = '\0';
+    begin[chars_trim_end(begin, (size_t)(to - begin), " \t\r\n")] = '\0';
     return begin;
 }
 

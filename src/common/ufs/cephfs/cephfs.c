@@ -12,7 +12,6 @@
 #include "common/base/clock.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
-#include "common/base/random.h"
 #include "common/base/times.h"
 #include "common/ufs/cephfs/cephfs_internal.h"
 #include "common/ufs/ufs_posix.h"
@@ -100,8 +99,13 @@ enum alx_code cephfs_change(const struct ufs_attributes *attributes, struct ceph
 
 /* --- The root --- */
 
-static void free_ufs(struct cephfs_ufs *ufs)
+static void cephfs_close(struct ufs *base)
 {
+    struct cephfs_ufs *ufs = cephfs_of(base);
+
+    if (ufs->connection != NULL) {
+        cephfs_disconnect(ufs->connection);
+    }
     conf_free(ufs->conf);
     free(ufs->monitors);
     free(ufs->root);
@@ -164,22 +168,12 @@ static enum alx_code cephfs_open(const char *scheme, const char *root,
         code = cephfs_use(ufs, &connection, err);
     }
     if (code != ALX_OK) {
-        free_ufs(ufs);
+        cephfs_close(&ufs->base);
         return code;
     }
     cephfs_connection_unref(connection);
     *out_ufs = &ufs->base;
     return ALX_OK;
-}
-
-static void cephfs_close(struct ufs *base)
-{
-    struct cephfs_ufs *ufs = cephfs_of(base);
-
-    if (ufs->connection != NULL) {
-        cephfs_disconnect(ufs->connection);
-    }
-    free_ufs(ufs);
 }
 
 static int run_space(struct cephfs_operation *operation)
@@ -227,21 +221,26 @@ static int run_stat(struct cephfs_operation *operation)
     return result;
 }
 
-static enum alx_code cephfs_stat(struct ufs *base, const char *path, struct ufs_status *out,
-                                 struct alx_error *err)
+enum alx_code cephfs_operate_stat(struct cephfs_ufs *ufs, const struct cephfs_operation *wanted,
+                                  struct ufs_status *out, struct alx_error *err)
 {
     struct cephfs_operation *done;
-    enum alx_code code = cephfs_operate(
-        cephfs_of(base),
-        &(struct cephfs_operation){.run = run_stat, .verb = "looking up", .path = path}, &done,
-        err);
+    enum alx_code code = cephfs_operate(ufs, wanted, &done, err);
 
     if (code == ALX_OK) {
         code = cephfs_status(&done->status, out) ? ALX_OK
-                                                 : cephfs_fail_special(cephfs_of(base), path, err);
+                                                 : cephfs_fail_special(ufs, wanted->path, err);
         cephfs_operation_free(done);
     }
     return code;
+}
+
+static enum alx_code cephfs_stat(struct ufs *base, const char *path, struct ufs_status *out,
+                                 struct alx_error *err)
+{
+    struct cephfs_operation wanted = {.run = run_stat, .verb = "looking up", .path = path};
+
+    return cephfs_operate_stat(cephfs_of(base), &wanted, out, err);
 }
 
 /* Read a link's target. @out holds LIMIT_PATH_BYTES plus a NUL. */
@@ -308,7 +307,7 @@ struct batch {
 
 static bool is_hidden(const char *name)
 {
-    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || cephfs_is_temporary(name);
+    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || ufs_is_temporary(name);
 }
 
 /* Read the next entry. Returns 1 with an inode for the caller to put, 0 at the end, or a negative
@@ -373,7 +372,7 @@ static void sweep_old(const struct cephfs_operation *operation, struct Inode *di
     struct cephfs_connection *connection = operation->connection;
     struct ceph_statx status;
 
-    if (operation->leftovers_ns > 0 && cephfs_is_temporary(name) &&
+    if (operation->leftovers_ns > 0 && ufs_is_temporary(name) &&
         cephfs_getattr(connection, inode, &status) == 0 &&
         times_from_timespec(&status.stx_ctime) < operation->leftovers_ns) {
         (void)connection->ceph->ll_unlink(connection->mount, directory, name, connection->user);
@@ -515,15 +514,13 @@ static int run_symlink(struct cephfs_operation *operation)
     struct ceph_mount_info *mount = connection->mount;
     char temporary[UFS_TEMPORARY_BYTES];
     struct Inode *parent, *inode;
-    uint64_t random;
     const char *name;
     int result = cephfs_walk_to_parent(connection, operation->path, true, &parent, &name);
 
     if (result != 0) {
         return result;
     }
-    random_fill(&random, sizeof(random));
-    ufs_temporary_name(random, temporary);
+    ufs_random_name(temporary);
     result = ceph->ll_symlink(mount, parent, temporary, operation->text, &inode, &operation->status,
                               0, 0, connection->user);
     if (result == 0) {
@@ -572,7 +569,7 @@ static int remove_temporaries(struct cephfs_connection *connection, struct Inode
     if (result == 0) {
         while ((result = next_entry(connection, directory, &entry, &below)) > 0) {
             cephfs_put(connection, below);
-            if (cephfs_is_temporary(entry.d_name)) {
+            if (ufs_is_temporary(entry.d_name)) {
                 (void)ceph->ll_unlink(mount, inode, entry.d_name, connection->user);
             }
         }

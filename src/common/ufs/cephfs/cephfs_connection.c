@@ -188,8 +188,6 @@ static void connection_free(struct cephfs_connection *connection)
         (void)close(connection->log_fd);
     }
     free(connection->below);
-    (void)pthread_cond_destroy(&connection->unused);
-    (void)pthread_mutex_destroy(&connection->lock);
     free(connection);
 }
 
@@ -342,11 +340,7 @@ static void run_end(struct cephfs_call *call)
 {
     struct cephfs_connection *connection = container_of(call, struct cephfs_connection, end);
 
-    (void)pthread_mutex_lock(&connection->lock);
-    while (connection->users > 0) {
-        (void)pthread_cond_wait(&connection->unused, &connection->lock);
-    }
-    (void)pthread_mutex_unlock(&connection->lock);
+    latch_wait(&connection->users, 0);
     unmount(connection);
 }
 
@@ -373,8 +367,7 @@ enum alx_code cephfs_connect(const struct cephfs_target *target,
     /* A call may contact several servers in sequence, each with the configured timeout. */
     connection->limit_ms = 2 * (uint64_t)conf_ms(target->conf, CONF_ALLUXD_UNDERFS_CEPHFS_TIMEOUT);
     connection->end = (struct cephfs_call){.run = run_end, .free = free_end};
-    (void)pthread_mutex_init(&connection->lock, NULL); /* cannot fail with default attributes */
-    (void)pthread_cond_init(&connection->unused, NULL);
+    latch_init(&connection->users, 0);
     connection->log_fd = memfd_create("ceph.log", MFD_CLOEXEC);
     connection->below = strdup(strcmp(target->root, "/") == 0 ? "" : target->root);
     if (connection->below == NULL ||
@@ -402,19 +395,13 @@ struct cephfs_connection *cephfs_connection_ref(struct cephfs_connection *connec
         ftruncate(connection->log_fd, 0) != 0) {
         LOG_DEBUG("event=ceph_log_kept reason=%s", strerror(errno));
     }
-    (void)pthread_mutex_lock(&connection->lock);
-    connection->users++;
-    (void)pthread_mutex_unlock(&connection->lock);
+    latch_add(&connection->users);
     return connection;
 }
 
 void cephfs_connection_unref(struct cephfs_connection *connection)
 {
-    (void)pthread_mutex_lock(&connection->lock);
-    if (--connection->users == 0) {
-        (void)pthread_cond_signal(&connection->unused);
-    }
-    (void)pthread_mutex_unlock(&connection->lock);
+    latch_done(&connection->users);
 }
 
 void cephfs_disconnect(struct cephfs_connection *connection)

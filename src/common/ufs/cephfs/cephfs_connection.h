@@ -5,6 +5,7 @@
 
 #include <stdatomic.h>
 
+#include "common/base/latch.h"
 #include "common/conf/conf.h"
 #include "common/ufs/cephfs/cephfs_call.h"
 #include "common/ufs/cephfs/cephfs_library.h"
@@ -26,9 +27,7 @@ struct cephfs_connection {
     atomic_bool broken;    /* set by any thread that finds the connection broken */
     /* Private to cephfs_connection.c. */
     struct cephfs_call end;
-    pthread_mutex_t lock;
-    pthread_cond_t unused;
-    unsigned users;
+    struct latch users;
     int log_fd; /* memfd that holds the libcephfs log */
 };
 

@@ -10,11 +10,9 @@
 
 #include "common/base/list.h"
 #include "common/base/log.h"
-#include "common/base/random.h"
 #include "common/ufs/cephfs/cephfs_internal.h"
 
 #define PIECE_BYTES (4u << 20) /* per call; the size of a RADOS object */
-#define FILE_MODE 0644
 
 struct cephfs_reader {
     struct ufs_reader base;
@@ -221,25 +219,14 @@ enum alx_code cephfs_reader_stat(struct ufs_reader *base, struct ufs_status *out
                                  struct alx_error *err)
 {
     struct cephfs_reader *reader = reader_of(base);
-    struct cephfs_operation *done;
-    struct cephfs_file *file;
-    enum alx_code code = acquire_file(reader, &file, err);
+    struct cephfs_operation wanted = {
+        .run = run_getattr, .verb = "looking up", .path = reader->path};
+    enum alx_code code = acquire_file(reader, &wanted.file, err);
 
-    if (code != ALX_OK) {
-        return code;
-    }
-    code = cephfs_operate(
-        reader->ufs,
-        &(struct cephfs_operation){
-            .run = run_getattr, .verb = "looking up", .path = reader->path, .file = file},
-        &done, err);
     if (code == ALX_OK) {
-        code = cephfs_status(&done->status, out)
-                   ? ALX_OK
-                   : cephfs_fail_special(reader->ufs, reader->path, err);
-        cephfs_operation_free(done);
+        code = cephfs_operate_stat(reader->ufs, &wanted, out, err);
+        cephfs_file_unref(wanted.file);
     }
-    cephfs_file_unref(file);
     return code;
 }
 
@@ -304,13 +291,10 @@ enum alx_code cephfs_create(struct ufs *base, const char *path,
     }
     writer->ufs = container_of(base, struct cephfs_ufs, base);
     memcpy(writer->path, path, path_bytes);
-    if (!cephfs_is_temporary(strrchr(path, '/') + 1)) {
-        uint64_t random;
-
-        random_fill(&random, sizeof(random));
-        ufs_temporary_name(random, writer->temporary);
+    if (!ufs_is_temporary(strrchr(path, '/') + 1)) {
+        ufs_random_name(writer->temporary);
     }
-    own.mode = own.mode == -1 ? FILE_MODE : own.mode;
+    own.mode = own.mode == -1 ? UFS_FILE_MODE : own.mode;
     code = cephfs_change(&own, &writer->change, err);
     if (code == ALX_OK) {
         code = cephfs_operate(
@@ -381,10 +365,7 @@ enum alx_code cephfs_write(struct ufs_writer *base, const void *data, size_t len
         done_bytes += piece_bytes;
         writer->length_bytes += piece_bytes;
     }
-    if (code != ALX_OK && err != NULL) {
-        *err = writer->failed;
-    }
-    return code;
+    return ufs_pass_error(&writer->failed, err);
 }
 
 /* Set attributes, sync and rename into place. */
@@ -417,11 +398,8 @@ enum alx_code cephfs_commit(struct ufs_writer *base, struct ufs_status *out, str
 {
     struct cephfs_writer *writer = writer_of(base);
     struct cephfs_operation *done;
-    enum alx_code code = writer->failed.code;
+    enum alx_code code = ufs_pass_error(&writer->failed, err);
 
-    if (code != ALX_OK && err != NULL) {
-        *err = writer->failed;
-    }
     if (writer->ends_with_hole) {
         writer->change.mask |= CEPHFS_SET_SIZE;
         writer->change.to.stx_size = writer->length_bytes;

@@ -3,8 +3,6 @@
 #ifndef ALX_UFS_CEPHFS_INTERNAL_H
 #define ALX_UFS_CEPHFS_INTERNAL_H
 
-#include <string.h>
-
 #include "common/ufs/cephfs/cephfs_walk.h"
 #include "common/ufs/ufs_driver.h"
 
@@ -69,6 +67,10 @@ ALX_MUST_USE enum alx_code cephfs_operate(struct cephfs_ufs *ufs,
                                           struct cephfs_operation **out_done,
                                           struct alx_error *err);
 void cephfs_operation_free(struct cephfs_operation *done);
+/* Run @wanted and convert the status that it finds. */
+ALX_MUST_USE enum alx_code cephfs_operate_stat(struct cephfs_ufs *ufs,
+                                               const struct cephfs_operation *wanted,
+                                               struct ufs_status *out, struct alx_error *err);
 
 /* Get a reference to the connection, connecting if necessary. Only ufs_open() needs to call this
  * directly. */
@@ -76,20 +78,10 @@ ALX_MUST_USE enum alx_code cephfs_use(struct cephfs_ufs *ufs,
                                       struct cephfs_connection **out_connection,
                                       struct alx_error *err);
 
-static inline bool cephfs_is_temporary(const char *name)
-{
-    return strncmp(name, UFS_TEMPORARY_PREFIX, sizeof(UFS_TEMPORARY_PREFIX) - 1) == 0;
-}
-
 struct cephfs_file *cephfs_file_new(struct cephfs_connection *connection);
 struct cephfs_file *cephfs_file_ref(struct cephfs_file *file);
 /* Drop a reference. The last one closes the file asynchronously. NULL is a no-op. */
 void cephfs_file_unref(struct cephfs_file *file);
-
-/* Fail with a message like "reading /a/b in cephfs://mon/: <reason>". @result is a negative
- * errno. */
-enum alx_code cephfs_fail(const struct cephfs_ufs *ufs, int result, const char *verb,
-                          const char *path, struct alx_error *err);
 
 /* Apply @change, from within run(). Returns 0 or a negative errno. */
 int cephfs_apply(struct cephfs_connection *connection, struct Inode *inode,

@@ -134,6 +134,38 @@ static struct running *prepare_operation(const struct cephfs_operation *wanted,
     return running;
 }
 
+/* Fail with a message like "reading /a/b in cephfs://mon/: <reason>". @result is a negative
+ * errno. */
+static enum alx_code cephfs_fail(const struct cephfs_ufs *ufs, int result, const char *verb,
+                                 const char *path, struct alx_error *err)
+{
+    const char *uri = ufs->base.uri;
+
+    switch (-result) {
+    case CEPHFS_ROOT_MISSING:
+        return alx_fail(err, ALX_UNAVAILABLE, "%s %.300s: %.200s is not there", verb, path, uri);
+    case ETIMEDOUT:
+        return alx_fail(err, ALX_UNAVAILABLE, "%s %.300s: the CephFS %.200s does not answer", verb,
+                        path, uri);
+    case ESHUTDOWN:
+    case ENOTCONN:
+        return alx_fail(
+            err, ALX_UNAVAILABLE,
+            "%s %.300s: the CephFS %.200s has cut this host off; the next call connects again",
+            verb, path, uri);
+    case ENOTDIR:
+        return alx_fail_posix(err, ALX_NOT_FOUND, ENOTDIR,
+                              "%s %.300s in %.200s: a parent is not a directory", verb, path, uri);
+    case EACCES:
+    case EPERM:
+        return alx_from_errno(err, -result, "%s %.300s in %.200s as Ceph's user client.%s", verb,
+                              path, uri,
+                              conf_string(ufs->conf, CONF_ALLUXIO_UNDERFS_CEPHFS_AUTH_ID));
+    default:
+        return alx_from_errno(err, -result, "%s %.300s in %.200s", verb, path, uri);
+    }
+}
+
 /* Run @wanted once. Returns 0 or an error for cephfs_fail(). */
 static int operate(struct cephfs_connection *connection, const struct cephfs_operation *wanted,
                    struct cephfs_operation **out_done)
@@ -187,36 +219,6 @@ enum alx_code cephfs_operate(struct cephfs_ufs *ufs, const struct cephfs_operati
         cephfs_connection_unref(connection);
     }
     return result == 0 ? ALX_OK : cephfs_fail(ufs, result, wanted->verb, wanted->path, err);
-}
-
-enum alx_code cephfs_fail(const struct cephfs_ufs *ufs, int result, const char *verb,
-                          const char *path, struct alx_error *err)
-{
-    const char *uri = ufs->base.uri;
-
-    switch (-result) {
-    case CEPHFS_ROOT_MISSING:
-        return alx_fail(err, ALX_UNAVAILABLE, "%s %.300s: %.200s is not there", verb, path, uri);
-    case ETIMEDOUT:
-        return alx_fail(err, ALX_UNAVAILABLE, "%s %.300s: the CephFS %.200s does not answer", verb,
-                        path, uri);
-    case ESHUTDOWN:
-    case ENOTCONN:
-        return alx_fail(
-            err, ALX_UNAVAILABLE,
-            "%s %.300s: the CephFS %.200s has cut this host off; the next call connects again",
-            verb, path, uri);
-    case ENOTDIR:
-        return alx_fail_posix(err, ALX_NOT_FOUND, ENOTDIR,
-                              "%s %.300s in %.200s: a parent is not a directory", verb, path, uri);
-    case EACCES:
-    case EPERM:
-        return alx_from_errno(err, -result, "%s %.300s in %.200s as Ceph's user client.%s", verb,
-                              path, uri,
-                              conf_string(ufs->conf, CONF_ALLUXIO_UNDERFS_CEPHFS_AUTH_ID));
-    default:
-        return alx_from_errno(err, -result, "%s %.300s in %.200s", verb, path, uri);
-    }
 }
 
 /* --- Open files --- */

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/assert.h"
+#include "common/base/chars.h"
 
 #define HOST_BYTES 264u /* with a port */
 
@@ -89,48 +90,38 @@ static void add_configured(struct finding *finding, const char *service, const c
     }
 }
 
-typedef bool (*name_fn)(struct finding *finding, const char *service, const char *node,
-                        const char *authority);
+/* Return true if @authority names @service or is, if @by_address, the RPC address of @node. */
+static bool is_named(const struct finding *finding, const char *service, const char *node,
+                     const char *authority, bool by_address)
+{
+    const char *rpc =
+        hadoop_conf_get_of(finding->hadoop, "dfs.namenode.rpc-address", service, node);
 
-/* Add each name node of @service that @wanted accepts. */
-static void add_nodes(struct finding *finding, const char *service, name_fn wanted,
-                      const char *authority)
+    return by_address ? finding->scheme->rpc && rpc != NULL && same_rpc_address(authority, rpc)
+                      : strcmp(service, authority) == 0;
+}
+
+/* Add each name node of @service that @authority names. */
+static void add_nodes(struct finding *finding, const char *service, const char *authority,
+                      bool by_address)
 {
     const char *nodes = hadoop_conf_get_of(finding->hadoop, "dfs.ha.namenodes", service, NULL);
     char *copy = strdup(nodes == NULL ? "" : nodes), *rest = copy;
 
-    if (nodes == NULL && wanted(finding, service, NULL, authority)) {
+    if (nodes == NULL && is_named(finding, service, NULL, authority, by_address)) {
         add_configured(finding, service, NULL);
     }
     for (const char *node; rest != NULL && (node = strsep(&rest, ", \t\n")) != NULL;) {
-        if (node[0] != '\0' && wanted(finding, service, node, authority)) {
+        if (node[0] != '\0' && is_named(finding, service, node, authority, by_address)) {
             add_configured(finding, service, node);
         }
     }
     free(copy);
 }
 
-static bool is_service(struct finding *finding, const char *service, const char *node,
-                       const char *authority)
-{
-    (void)finding;
-    (void)node;
-    return strcmp(service, authority) == 0;
-}
-
-static bool has_rpc_address(struct finding *finding, const char *service, const char *node,
-                            const char *authority)
-{
-    const char *rpc =
-        hadoop_conf_get_of(finding->hadoop, "dfs.namenode.rpc-address", service, node);
-
-    return finding->scheme->rpc && rpc != NULL && same_rpc_address(authority, rpc);
-}
-
 /* Match @authority against the name services, then against their name nodes. */
 static void find_in_services(struct finding *finding, const char *authority)
 {
-    static const name_fn ways[] = {is_service, has_rpc_address};
     const char *services = hadoop_conf_get(finding->hadoop, "dfs.nameservices");
 
     for (size_t i = 0; i < 2 && services != NULL && finding->out->node_count == 0; i++) {
@@ -138,7 +129,7 @@ static void find_in_services(struct finding *finding, const char *authority)
 
         for (const char *service; rest != NULL && (service = strsep(&rest, ", \t\n")) != NULL;) {
             if (service[0] != '\0') {
-                add_nodes(finding, service, ways[i], authority);
+                add_nodes(finding, service, authority, i == 1);
             }
         }
         free(copy);
@@ -166,11 +157,8 @@ static enum alx_code parse_root(const struct hdfs_uri *uri, struct hdfs_address 
                                 struct alx_error *err)
 {
     const char *root = uri->root + strcspn(uri->root, "/");
-    size_t bytes = strlen(root);
+    size_t bytes = chars_trim_end(root, strlen(root), "/");
 
-    while (bytes > 0 && root[bytes - 1] == '/') {
-        bytes--;
-    }
     if (bytes > LIMIT_PATH_BYTES) {
         return alx_fail_posix(err, ALX_INVALID_ARGUMENT, ENAMETOOLONG,
                               "the path of %s://%.100s... has %zu bytes, allowed are %u",

@@ -75,8 +75,8 @@ void hdfs_call_init(struct hdfs_call *call, struct hdfs_ufs *ufs, const char *me
 
 void hdfs_call_add(struct hdfs_call *call, const char *key, const char *value)
 {
-    call->full = call->full || !buf_printf(&call->query, "&%s=", key) ||
-                 !http_escape(&call->query, value, "");
+    call->full = call->full || (value != NULL && (!buf_printf(&call->query, "&%s=", key) ||
+                                                  !http_escape(&call->query, value, "")));
 }
 
 void hdfs_call_add_destination(struct hdfs_call *call, const char *path)
@@ -173,11 +173,6 @@ struct hdfs_reply hdfs_call_reply(const struct hdfs_call *call)
 {
     return (struct hdfs_reply){(const char *)call->request.answer.data,
                                call->request.answer.length_bytes};
-}
-
-bool hdfs_call_was_repeated(const struct hdfs_call *call)
-{
-    return call->sent > 1;
 }
 
 void hdfs_call_deinit(struct hdfs_call *call)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/log.h"
+#include "common/base/path.h"
 #include "common/base/times.h"
 #include "common/ufs/hdfs/hdfs_internal.h"
 
@@ -39,12 +40,8 @@ static enum alx_code apply_owner(struct hdfs_ufs *ufs, const char *path,
         return ALX_OK;
     }
     hdfs_call_init(&call, ufs, "PUT", "op=SETOWNER", path);
-    if (owner != NULL) {
-        hdfs_call_add(&call, "owner", owner);
-    }
-    if (group != NULL) {
-        hdfs_call_add(&call, "group", group);
-    }
+    hdfs_call_add(&call, "owner", owner);
+    hdfs_call_add(&call, "group", group);
     code = run_attribute_call(&call, err);
     if (code == ALX_OK && owner != NULL) {
         (void)snprintf(status->owner, sizeof(status->owner), "%s", owner);
@@ -140,7 +137,7 @@ enum alx_code hdfs_mkdir(struct ufs *base, const char *path,
     if (code != ALX_NOT_FOUND) {
         return code;
     }
-    hdfs_parent_of(path, parent);
+    path_parent(path, parent);
     code = mode == PARENT_MODE ? ALX_OK : make_directory(ufs, parent, PARENT_MODE, err);
     if (code == ALX_OK) { /* MKDIRS gives missing parents the same mode */
         code = make_directory(ufs, path, mode, err);

@@ -9,6 +9,7 @@
 
 #include "common/base/arena.h"
 #include "common/base/buf.h"
+#include "common/base/chars.h"
 #include "common/base/log.h"
 #include "common/base/map.h"
 
@@ -70,15 +71,11 @@ static const char *trimmed(struct parsing *parsing)
 {
     const char *text = buf_text(&parsing->text);
     const char *copy = NULL;
-    size_t length;
 
     if (text != NULL) {
         text += strspn(text, " \t\r\n");
-        length = strlen(text);
-        while (length > 0 && strchr(" \t\r\n", text[length - 1]) != NULL) {
-            length--;
-        }
-        copy = arena_strndup(parsing->conf->arena, text, length);
+        copy = arena_strndup(parsing->conf->arena, text,
+                             chars_trim_end(text, strlen(text), " \t\r\n"));
     }
     parsing->out_of_memory = parsing->out_of_memory || copy == NULL;
     return copy;
@@ -98,14 +95,12 @@ static void add_property(struct parsing *parsing)
         return;
     }
     property = arena_alloc(parsing->conf->arena, sizeof(*property));
-    if (property == NULL) {
+    if (property == NULL ||
+        !map_put_text(by_name, parsing->name, strlen(parsing->name), property)) {
         parsing->out_of_memory = true;
         return;
     }
     *property = (struct property){.value = parsing->value, .final = parsing->final};
-    if (!map_put_text(by_name, parsing->name, strlen(parsing->name), property)) {
-        parsing->out_of_memory = true;
-    }
 }
 
 static void on_element_end(void *context, const XML_Char *element)
@@ -186,18 +181,6 @@ static enum alx_code load_file(struct hadoop_conf *conf, const char *path, bool 
     return code;
 }
 
-/* Return the value of ${@name}, or NULL to leave it unexpanded. */
-static const char *replacement(const struct hadoop_conf *conf, const char *name)
-{
-    const struct property *property;
-
-    if (strncmp(name, "env.", 4) == 0) {
-        return getenv(name + 4);
-    }
-    property = map_get_text(&conf->by_name, name, strlen(name));
-    return property == NULL ? NULL : property->value;
-}
-
 /* Expand the first defined ${...} in *value. Returns false if there is none or memory runs out. */
 static bool replace_one(struct hadoop_conf *conf, const char **value)
 {
@@ -211,7 +194,7 @@ static bool replace_one(struct hadoop_conf *conf, const char **value)
         if (begin[2 + length] == '}' && length < sizeof(name)) {
             memcpy(name, begin + 2, length);
             name[length] = '\0';
-            by = replacement(conf, name);
+            by = strncmp(name, "env.", 4) == 0 ? getenv(name + 4) : hadoop_conf_get(conf, name);
         }
         if (by != NULL) {
             const char *whole = arena_printf(conf->arena, "%.*s%s%s", (int)(begin - *value), *value,

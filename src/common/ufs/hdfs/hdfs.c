@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/random.h"
+#include "common/base/chars.h"
 #include "common/http/text.h"
 #include "common/ufs/hdfs/hdfs_internal.h"
 #include "common/ufs/ufs_users.h"
@@ -22,27 +22,12 @@
 
 /* --- Names --- */
 
-bool hdfs_is_temporary(const char *name)
-{
-    return strncmp(name, UFS_TEMPORARY_PREFIX, strlen(UFS_TEMPORARY_PREFIX)) == 0;
-}
-
 void hdfs_hidden_path(const char *path, char out[HDFS_HIDDEN_BYTES])
 {
     char name[UFS_TEMPORARY_BYTES];
-    uint64_t random;
 
-    random_fill(&random, sizeof(random));
-    ufs_temporary_name(random, name);
+    ufs_random_name(name);
     (void)snprintf(out, HDFS_HIDDEN_BYTES, "%.*s/%s", (int)(strrchr(path, '/') - path), path, name);
-}
-
-void hdfs_parent_of(const char *path, char out[LIMIT_PATH_BYTES + 1])
-{
-    size_t bytes = (size_t)(strrchr(path, '/') - path);
-
-    memcpy(out, path, bytes);
-    (void)strcpy(out + bytes, bytes == 0 ? "/" : "");
 }
 
 /* --- Opening --- */
@@ -62,13 +47,8 @@ static void hdfs_close(struct ufs *base)
 static char *parameter(const char *key, const char *value)
 {
     struct buf text = {0};
-    char *copy = NULL;
 
-    if (buf_printf(&text, "&%s=", key) && http_escape(&text, value, "") && buf_text(&text)) {
-        copy = strdup(buf_text(&text));
-    }
-    buf_deinit(&text);
-    return copy;
+    return chars_from_buf(&text, buf_printf(&text, "&%s=", key) && http_escape(&text, value, ""));
 }
 
 /* Build the identity parameter as Hadoop clients do: a token, else the user from the configuration,

@@ -48,8 +48,9 @@ struct hdfs_call {
     struct hdfs_ufs *ufs;
     const char *path;
     struct buf query, url;
-    unsigned node, tries, sent;
-    bool full; /* out of memory */
+    unsigned node, tries;
+    unsigned sent; /* if above 1, an earlier attempt may have taken effect */
+    bool full;     /* out of memory */
     /* Result: the redirect URL for reading or writing the data, or NULL. */
     const char *location;
 };
@@ -58,7 +59,7 @@ struct hdfs_call {
  * to the root. */
 void hdfs_call_init(struct hdfs_call *call, struct hdfs_ufs *ufs, const char *method,
                     const char *operation, const char *path);
-/* Append "&@key=@value" to the query, escaping the value. */
+/* Append "&@key=@value" to the query, escaping the value. A NULL @value is a no-op. */
 void hdfs_call_add(struct hdfs_call *call, const char *key, const char *value);
 void hdfs_call_add_destination(struct hdfs_call *call, const char *path);
 /* Run the call. Error messages begin with @verb and the path ("renaming /a: ..."). Returns
@@ -72,9 +73,6 @@ ALX_MUST_USE enum alx_code hdfs_call_end(struct hdfs_call *call, const char *ver
 ALX_MUST_USE enum alx_code hdfs_call_run_boolean(struct hdfs_call *call, const char *verb,
                                                  bool *out_done, struct alx_error *err);
 struct hdfs_reply hdfs_call_reply(const struct hdfs_call *call);
-/* Return true if the request was sent more than once, so an earlier attempt may have taken
- * effect. */
-bool hdfs_call_was_repeated(const struct hdfs_call *call);
 void hdfs_call_deinit(struct hdfs_call *call);
 
 /* Check a request to hdfs_call.location. Like hdfs_call_run(), except that an unavailable node does
@@ -85,11 +83,9 @@ ALX_MUST_USE enum alx_code hdfs_check(const struct hdfs_ufs *ufs,
 
 /* --- Names (hdfs.c) --- */
 
-bool hdfs_is_temporary(const char *name);
 #define HDFS_HIDDEN_BYTES (LIMIT_PATH_BYTES + UFS_TEMPORARY_BYTES + 2)
 /* Make a new temporary name in the directory of @path. */
 void hdfs_hidden_path(const char *path, char out[HDFS_HIDDEN_BYTES]);
-void hdfs_parent_of(const char *path, char out[LIMIT_PATH_BYTES + 1]);
 
 /* --- Namespace operations --- */
 

@@ -77,21 +77,11 @@ static enum alx_code list_page(struct hdfs_ufs *ufs, const char *path, ufs_visit
     return code;
 }
 
-/* HttpFS lists a file as an empty directory. */
-static enum alx_code check_directory(struct hdfs_ufs *ufs, const char *path, struct alx_error *err)
-{
-    struct ufs_status status;
-    enum alx_code code = hdfs_stat(&ufs->base, path, &status, err);
-
-    return code == ALX_OK && status.type != UFS_DIRECTORY
-               ? alx_fail_posix(err, ALX_NOT_FOUND, ENOTDIR, "listing %.300s: it is a file", path)
-               : code;
-}
-
 enum alx_code hdfs_list_all(struct hdfs_ufs *ufs, const char *path, ufs_visit_fn visit,
                             void *context, struct alx_error *err)
 {
     struct hdfs_page page = {0};
+    struct ufs_status status;
     enum alx_code code;
 
     do {
@@ -103,8 +93,13 @@ enum alx_code hdfs_list_all(struct hdfs_ufs *ufs, const char *path, ufs_visit_fn
             code = alx_fail(err, ALX_UNAVAILABLE,
                             "listing %.300s: the server gives the same page again", path);
         }
+        /* HttpFS lists a file as an empty directory. */
         if (code == ALX_OK && page.count == 0 && after[0] == '\0') {
-            code = check_directory(ufs, path, err);
+            code = hdfs_stat(&ufs->base, path, &status, err);
+            if (code == ALX_OK && status.type != UFS_DIRECTORY) {
+                code = alx_fail_posix(err, ALX_NOT_FOUND, ENOTDIR, "listing %.300s: it is a file",
+                                      path);
+            }
         }
     } while (code == ALX_OK && page.left > 0 && !page.stopped);
     return code;
@@ -143,7 +138,7 @@ static bool filter_entry(void *context, const char *name, const struct ufs_statu
     char file[LIMIT_PATH_BYTES + LIMIT_NAME_BYTES + 2];
     struct alx_error ignored; /* the next listing tries again */
 
-    if (!hdfs_is_temporary(name)) {
+    if (!ufs_is_temporary(name)) {
         return filter->visit(filter->context, name, status);
     }
     if (filter->ufs->base.leftovers_ms > 0 && status->type == UFS_FILE &&

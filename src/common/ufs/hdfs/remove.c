@@ -1,10 +1,10 @@
 /* HDFS deletes. A reply can be lost after the delete took effect, so a retry that finds the path
  * gone counts as success. */
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/latch.h"
 #include "common/ufs/hdfs/hdfs_internal.h"
 
 enum alx_code hdfs_delete(struct hdfs_ufs *ufs, const char *path, struct alx_error *err)
@@ -15,7 +15,7 @@ enum alx_code hdfs_delete(struct hdfs_ufs *ufs, const char *path, struct alx_err
 
     hdfs_call_init(&call, ufs, "DELETE", "op=DELETE&recursive=false", path);
     code = hdfs_call_run_boolean(&call, "deleting", &done, err);
-    if (code == ALX_OK && !done && !hdfs_call_was_repeated(&call)) {
+    if (code == ALX_OK && !done && call.sent <= 1) {
         code = alx_fail(err, ALX_NOT_FOUND, "deleting %.300s: it is not there", path);
     }
     hdfs_call_deinit(&call);
@@ -33,7 +33,7 @@ static bool note_leftover(void *context, const char *name, const struct ufs_stat
 
     (void)status;
     leftovers->others =
-        !hdfs_is_temporary(name) || !buf_append(&leftovers->names, name, strlen(name) + 1);
+        !ufs_is_temporary(name) || !buf_append(&leftovers->names, name, strlen(name) + 1);
     return !leftovers->others;
 }
 
@@ -84,36 +84,17 @@ enum alx_code hdfs_remove(struct ufs *base, const char *path, enum ufs_type type
 
 struct removal {
     struct hdfs_call call;
-    struct removals *all;
+    struct latch *latch;
+    struct alx_error error;
 };
-
-struct removals {
-    pthread_mutex_t lock;
-    pthread_cond_t done;
-    size_t left;
-    struct alx_error error; /* error of any failed call */
-};
-
-static void count_removal(struct removals *all, const struct alx_error *err)
-{
-    (void)pthread_mutex_lock(&all->lock);
-    if (err->code != ALX_OK) {
-        all->error = *err;
-    }
-    if (--all->left == 0) {
-        (void)pthread_cond_signal(&all->done);
-    }
-    (void)pthread_mutex_unlock(&all->lock);
-}
 
 static void removal_done(struct http_request *request)
 {
     struct removal *removal = container_of(request, struct removal, call.request);
-    struct alx_error err = {0};
 
     /* ignore the boolean: false means already gone */
-    (void)!hdfs_call_end(&removal->call, "deleting", &err);
-    count_removal(removal->all, &err);
+    (void)!hdfs_call_end(&removal->call, "deleting", &removal->error);
+    latch_done(removal->latch);
 }
 
 /* Start all deletes at once. The name node connection limit bounds the concurrency. */
@@ -121,35 +102,29 @@ enum alx_code hdfs_remove_files(struct ufs *base, const char *const *paths, size
                                 struct alx_error *err)
 {
     struct hdfs_ufs *ufs = hdfs_of(base);
-    struct removals all = {
-        .lock = PTHREAD_MUTEX_INITIALIZER, .done = PTHREAD_COND_INITIALIZER, .left = count};
     struct removal *removals = calloc(count, sizeof(*removals));
+    enum alx_code code = ALX_OK;
+    struct latch latch;
 
     if (removals == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "deleting files: out of memory");
     }
+    latch_init(&latch, count);
     for (size_t i = 0; i < count; i++) {
         struct removal *removal = &removals[i];
-        struct alx_error failed = {0};
 
-        removal->all = &all;
+        removal->latch = &latch;
         hdfs_call_init(&removal->call, ufs, "DELETE", "op=DELETE&recursive=false", paths[i]);
         removal->call.request.done = removal_done;
-        if (http_start(ufs->names, &removal->call.request, &failed) != ALX_OK) {
-            count_removal(&all, &failed);
+        if (http_start(ufs->names, &removal->call.request, &removal->error) != ALX_OK) {
+            latch_done(&latch);
         }
     }
-    (void)pthread_mutex_lock(&all.lock);
-    while (all.left > 0) {
-        (void)pthread_cond_wait(&all.done, &all.lock);
-    }
-    (void)pthread_mutex_unlock(&all.lock);
+    latch_wait(&latch, 0);
     for (size_t i = 0; i < count; i++) {
+        code = code == ALX_OK ? ufs_pass_error(&removals[i].error, err) : code;
         hdfs_call_deinit(&removals[i].call);
     }
     free(removals);
-    if (all.error.code != ALX_OK) {
-        *err = all.error;
-    }
-    return all.error.code;
+    return code;
 }

@@ -23,8 +23,7 @@ static enum alx_code rename_once(struct hdfs_ufs *ufs, const char *from, const c
     if (code == ALX_OK && hdfs_call_reply(&call).bytes > 0) {
         code = hdfs_reply_boolean(hdfs_call_reply(&call), out_done, err);
     }
-    if ((code == ALX_NOT_FOUND || (code == ALX_OK && !*out_done)) &&
-        hdfs_call_was_repeated(&call) &&
+    if ((code == ALX_NOT_FOUND || (code == ALX_OK && !*out_done)) && call.sent > 1 &&
         hdfs_stat(&ufs->base, from, &status, &ignored) == ALX_NOT_FOUND &&
         hdfs_stat(&ufs->base, to, &status, &ignored) == ALX_OK) {
         *out_done = true;
@@ -72,8 +71,7 @@ static enum alx_code emulate_replace(struct hdfs_ufs *ufs, const char *from, con
         return code;
     }
     if (target_code != ALX_OK && target_code != ALX_NOT_FOUND) {
-        *err = ignored;
-        return target_code;
+        return ufs_pass_error(&ignored, err);
     }
     if (target_code == ALX_OK && (source.type == UFS_DIRECTORY || target.type == UFS_DIRECTORY)) {
         if (source.type != target.type) {

@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/path.h"
 #include "common/ufs/hdfs/hdfs_internal.h"
 
-#define FILE_MODE 0644
 #define TRIES 4u /* attempts to find a reachable data node */
 
 struct hdfs_writer {
@@ -79,19 +79,10 @@ static void writer_free(struct hdfs_writer *writer)
     http_request_deinit(&writer->upload);
     (void)pthread_cond_destroy(&writer->moved);
     (void)pthread_mutex_destroy(&writer->lock);
-    free((char *)(uintptr_t)writer->attributes.owner);
-    free((char *)(uintptr_t)writer->attributes.group);
+    ufs_attributes_deinit(&writer->attributes);
     free(writer->url);
     buf_deinit(&writer->excluded);
     free(writer);
-}
-
-static bool copy_name(const char **name)
-{
-    const char *text = *name;
-
-    *name = text == NULL ? NULL : strdup(text);
-    return text == NULL || *name != NULL;
 }
 
 /* Returns NULL if out of memory. */
@@ -100,7 +91,6 @@ static struct hdfs_writer *writer_new(struct hdfs_ufs *ufs, const char *path,
 {
     size_t path_bytes = strlen(path) + 1;
     struct hdfs_writer *writer = calloc(1, sizeof(*writer) + path_bytes);
-    bool owner, group;
 
     if (writer == NULL) {
         return NULL;
@@ -109,16 +99,12 @@ static struct hdfs_writer *writer_new(struct hdfs_ufs *ufs, const char *path,
     (void)pthread_cond_init(&writer->moved, NULL);
     writer->ufs = ufs;
     memcpy(writer->path, path, path_bytes);
-    if (hdfs_is_temporary(strrchr(path, '/') + 1)) {
+    if (ufs_is_temporary(path_name(path))) {
         memcpy(writer->hidden, path, path_bytes);
     } else {
         hdfs_hidden_path(path, writer->hidden);
     }
-    writer->attributes = *attributes;
-    writer->attributes.mode = attributes->mode == -1 ? FILE_MODE : attributes->mode;
-    owner = copy_name(&writer->attributes.owner);
-    group = copy_name(&writer->attributes.group);
-    if (!owner || !group) {
+    if (!ufs_attributes_init(&writer->attributes, attributes)) {
         writer_free(writer);
         return NULL;
     }
@@ -147,7 +133,7 @@ static enum alx_code check_target(const struct hdfs_writer *writer, struct alx_e
     if (code != ALX_NOT_FOUND) {
         return code;
     }
-    hdfs_parent_of(writer->path, parent);
+    path_parent(writer->path, parent);
     code = hdfs_stat(&writer->ufs->base, parent, &status, err);
     if (code == ALX_OK && status.type != UFS_DIRECTORY) {
         return alx_fail_posix(err, ALX_NOT_FOUND, ENOTDIR,

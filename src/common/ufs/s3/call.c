@@ -5,7 +5,6 @@
 #include <string.h>
 #include <time.h>
 
-#include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/http/text.h"
@@ -120,11 +119,6 @@ static bool is_locked(const struct http_request *request, const char *name)
              strcasestr(message, "WORM protected") != NULL));
 }
 
-static bool is_archived(const char *name)
-{
-    return strcmp(name, "InvalidObjectState") == 0;
-}
-
 /* Return true if the request's body did not match its checksum when it arrived. */
 static bool is_damaged(const char *name)
 {
@@ -156,7 +150,7 @@ static bool is_transient(const struct http_request *request)
     if (is_one_of(name, later)) {
         return true;
     }
-    if (is_locked(request, name) || is_archived(name)) {
+    if (is_locked(request, name) || strcmp(name, "InvalidObjectState") == 0 /* archived */) {
         return false;
     }
     if (request->status == 409 || is_damaged(name)) {
@@ -322,10 +316,7 @@ enum alx_code s3_call_check(const struct s3_call *call, struct alx_error *err)
     (void)alx_wrap(&own, "%s://%s%s%.200s", place->dialect->scheme, place->bucket,
                    call->key != NULL ? "/" : "", call->key != NULL ? call->key : "");
     log_refusal(call, &own);
-    if (err != NULL) {
-        *err = own;
-    }
-    return own.code;
+    return ufs_pass_error(&own, err);
 }
 
 void s3_call_status(const struct s3_call *call, struct ufs_status *out)
@@ -354,10 +345,12 @@ void s3_call_status(const struct s3_call *call, struct ufs_status *out)
 void s3_call_init(struct s3_call *call, struct s3 *s3, const char *method, const char *key)
 {
     *call = (struct s3_call){
-        .http = {.method = method, .prepare = prepare_request, .is_transient = is_transient},
+        .http = {.method = method,
+                 .retry = &s3->retry,
+                 .prepare = prepare_request,
+                 .is_transient = is_transient},
         .key = key,
         .query = "",
-        .retry = &s3->retry,
         .s3 = s3,
     };
 }
@@ -379,7 +372,6 @@ static void hash_payload(struct s3_call *call)
     } else {
         s3_sha256_hex(call->http.body, call->http.body_bytes, call->payload);
     }
-    call->http.retry = call->retry;
 }
 
 enum alx_code s3_call_run(struct s3_call *call, struct alx_error *err)
@@ -390,6 +382,24 @@ enum alx_code s3_call_run(struct s3_call *call, struct alx_error *err)
     hash_payload(call);
     code = http_run(call->s3->http, &call->http, err);
     return code == ALX_OK || call->http.error.code != ALX_OK ? s3_call_check(call, err) : code;
+}
+
+enum alx_code s3_call_finish(struct s3_call *call, struct alx_error *err)
+{
+    enum alx_code code = s3_call_run(call, err);
+
+    s3_call_deinit(call);
+    return code;
+}
+
+bool s3_call_set_body(struct s3_call *call, const struct buf *data)
+{
+    char md5[S3_MD5_BASE64_BYTES];
+
+    call->http.body = data->data;
+    call->http.body_bytes = data->length_bytes;
+    s3_md5_base64(data->data, data->length_bytes, md5);
+    return http_headers_add(&call->headers, "Content-MD5", "%s", md5);
 }
 
 static void end_call(struct http_request *request)
@@ -410,16 +420,8 @@ enum alx_code s3_call_start(struct s3_call *call, struct alx_error *err)
 
 void s3_batch_init(struct s3_batch *batch, unsigned running_max)
 {
-    *batch = (struct s3_batch){.running_max = running_max};
-    (void)pthread_mutex_init(&batch->lock, NULL); /* neither can fail with default attributes */
-    (void)pthread_cond_init(&batch->wake, NULL);
-}
-
-void s3_batch_deinit(struct s3_batch *batch)
-{
-    ALX_ASSERT(batch->running == 0);
-    (void)pthread_mutex_destroy(&batch->lock);
-    (void)pthread_cond_destroy(&batch->wake);
+    *batch = (struct s3_batch){.running_max = running_max, .lock = PTHREAD_MUTEX_INITIALIZER};
+    latch_init(&batch->running, 0);
 }
 
 void s3_batch_call_free(struct s3_batch_call *call)
@@ -444,10 +446,9 @@ static void end_batch_call(struct s3_call *ended)
     } else if (code != ALX_OK && batch->error.code == ALX_OK) {
         batch->error = err;
     }
+    (void)pthread_mutex_unlock(&batch->lock);
     s3_batch_call_free(call);
-    batch->running--;
-    (void)pthread_cond_signal(&batch->wake);
-    (void)pthread_mutex_unlock(&batch->lock); /* last access: the waiter may free the batch */
+    latch_done(&batch->running); /* last access: the waiter may free the batch */
 }
 
 /* Wait until at most @running calls are running. */
@@ -455,14 +456,9 @@ static enum alx_code wait_for(struct s3_batch *batch, unsigned running, struct a
 {
     enum alx_code code;
 
+    latch_wait(&batch->running, running);
     (void)pthread_mutex_lock(&batch->lock);
-    while (batch->running > running) {
-        (void)pthread_cond_wait(&batch->wake, &batch->lock);
-    }
-    code = batch->error.code;
-    if (code != ALX_OK && err != NULL) {
-        *err = batch->error;
-    }
+    code = ufs_pass_error(&batch->error, err);
     (void)pthread_mutex_unlock(&batch->lock);
     return code;
 }
@@ -475,22 +471,19 @@ enum alx_code s3_batch_start(struct s3_batch *batch, struct s3_batch_call *call,
     if (code == ALX_OK) {
         call->batch = batch;
         call->call.done = end_batch_call;
-        (void)pthread_mutex_lock(&batch->lock);
-        batch->running++;
-        (void)pthread_mutex_unlock(&batch->lock);
+        latch_add(&batch->running);
         code = s3_call_start(&call->call, err);
         if (code == ALX_OK) {
             return ALX_OK;
         }
-        (void)pthread_mutex_lock(&batch->lock);
-        batch->running--;
-        (void)pthread_mutex_unlock(&batch->lock);
+        latch_done(&batch->running);
     }
     s3_batch_call_free(call);
     return code;
 }
 
-enum alx_code s3_batch_end(struct s3_batch *batch, struct alx_error *err)
+enum alx_code s3_batch_end(struct s3_batch *batch, enum alx_code code, struct alx_error *err)
 {
-    return wait_for(batch, 0, err);
+    latch_wait(&batch->running, 0);
+    return code != ALX_OK ? code : ufs_pass_error(&batch->error, err);
 }

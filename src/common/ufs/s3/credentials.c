@@ -12,6 +12,7 @@
 
 #include <jansson.h>
 
+#include "common/base/chars.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/base/pool.h"
@@ -287,9 +288,7 @@ static bool read_token(const char *path, struct buf *out)
 
     if (ok) {
         out->length_bytes = fread(out->data, 1, FILE_BYTES_MAX - 1, file);
-        while (out->length_bytes > 0 && strchr("\r\n ", out->data[out->length_bytes - 1]) != NULL) {
-            out->length_bytes--;
-        }
+        out->length_bytes = chars_trim_end((const char *)out->data, out->length_bytes, "\r\n ");
     }
     if (file != NULL) {
         (void)fclose(file);

@@ -91,7 +91,7 @@ enum alx_code s3_drop_deleted_directories(struct s3 *s3, struct s3_page *page,
                                           struct alx_error *err)
 {
     size_t directories = 0, kept = 0;
-    enum alx_code code = ALX_OK, ended;
+    enum alx_code code;
     struct s3_batch batch;
     bool versions = false;
 
@@ -111,13 +111,12 @@ enum alx_code s3_drop_deleted_directories(struct s3 *s3, struct s3_page *page,
             code = request_first_key(s3, &batch, &page->entries[i].key, err);
         }
     }
-    ended = s3_batch_end(&batch, code == ALX_OK ? err : NULL);
-    s3_batch_deinit(&batch);
+    code = s3_batch_end(&batch, code, err);
     for (size_t i = 0; i < page->count; i++) {
         if (page->entries[i].key != NULL) {
             page->entries[kept++] = page->entries[i];
         }
     }
     page->count = kept;
-    return code != ALX_OK ? code : ended;
+    return code;
 }

@@ -176,8 +176,7 @@ static bool add_key(struct names *names, const struct s3_entry *entry)
         skip_name(names, entry->key);
         return false;
     }
-    if (strncmp(text, UFS_TEMPORARY_PREFIX, strlen(UFS_TEMPORARY_PREFIX)) == 0 ||
-        hide_hadoop_marker(names, text, &status)) {
+    if (ufs_is_temporary(text) || hide_hadoop_marker(names, text, &status)) {
         return false;
     }
     names->no_memory = !push_name(names, text, bytes, &status);

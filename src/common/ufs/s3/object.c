@@ -59,45 +59,31 @@ void s3_entry_status(const struct s3 *s3, const struct s3_entry *entry, struct u
     }
 }
 
-/* Get the status with a one-byte GET. Unlike HEAD, an error reply has a code. */
-static enum alx_code stat_by_first_byte(struct s3 *s3, const char *key, struct ufs_status *out,
-                                        struct alx_error *err)
-{
-    struct s3_call call;
-    enum alx_code code;
-
-    s3_call_init(&call, s3, "GET", key);
-    call.http.ranged = true;
-    call.http.data_bytes = 1;
-    code = s3_call_run(&call, err);
-    if (code == ALX_OK) {
-        s3_call_status(&call, out);
-    } else if (call.http.status == 416) { /* empty object; the reply has no version */
-        code = alx_fail(err, ALX_UNAVAILABLE, "%.300s: GET finds it, and HEAD does not", key);
-    }
-    s3_call_deinit(&call);
-    return code;
-}
-
 enum alx_code s3_head(struct s3 *s3, const char *key, struct ufs_status *out, struct alx_error *err)
 {
     struct s3_call call;
     enum alx_code code;
-    bool doubtful;
 
     s3_call_init(&call, s3, "HEAD", key);
     code = s3_call_run(&call, err);
+    /* The reply has no body: a 404 may be a proxy's, and a 400 may mean an expired token. The error
+     * reply to a one-byte GET has a code. */
+    if ((code == ALX_UNAVAILABLE && call.http.status == 404) ||
+        (call.http.status == 400 && s3_credentials_are_renewable(s3->credentials))) {
+        alx_error_clear(err);
+        s3_call_deinit(&call);
+        s3_call_init(&call, s3, "GET", key);
+        call.http.ranged = true;
+        call.http.data_bytes = 1;
+        code = s3_call_run(&call, err);
+        if (call.http.status == 416) { /* empty object; the reply has no version */
+            code = alx_fail(err, ALX_UNAVAILABLE, "%.300s: GET finds it, and HEAD does not", key);
+        }
+    }
     if (code == ALX_OK) {
         s3_call_status(&call, out);
     }
-    /* The reply has no body: a 404 may be a proxy's, and a 400 may mean an expired token. */
-    doubtful = (code == ALX_UNAVAILABLE && call.http.status == 404) ||
-               (call.http.status == 400 && s3_credentials_are_renewable(s3->credentials));
     s3_call_deinit(&call);
-    if (doubtful) {
-        alx_error_clear(err);
-        code = stat_by_first_byte(s3, key, out, err);
-    }
     return code;
 }
 
@@ -110,17 +96,12 @@ bool s3_add_encryption(const struct s3 *s3, struct http_headers *headers)
 enum alx_code s3_put(struct s3 *s3, const char *key, const struct buf *data,
                      char out_etag[UFS_CONTENT_HASH_BYTES], struct alx_error *err)
 {
-    char md5[S3_MD5_BASE64_BYTES];
     struct ufs_status status;
     struct s3_call call;
     enum alx_code code;
 
     s3_call_init(&call, s3, "PUT", key);
-    call.http.body = data->data;
-    call.http.body_bytes = data->length_bytes;
-    s3_md5_base64(data->data, data->length_bytes, md5);
-    code = http_headers_add(&call.headers, "Content-MD5", "%s", md5) &&
-                   s3_add_encryption(s3, &call.headers)
+    code = s3_call_set_body(&call, data) && s3_add_encryption(s3, &call.headers)
                ? s3_call_run(&call, err)
                : out_of_memory(err);
     if (code == ALX_OK && out_etag != NULL) {
@@ -137,8 +118,7 @@ enum alx_code s3_delete(struct s3 *s3, const char *key, struct alx_error *err)
     enum alx_code code;
 
     s3_call_init(&call, s3, "DELETE", key);
-    code = s3_call_run(&call, err);
-    s3_call_deinit(&call);
+    code = s3_call_finish(&call, err);
     if (code == ALX_NOT_FOUND) { /* most servers report success instead */
         alx_error_clear(err);
         return ALX_OK;
@@ -170,17 +150,6 @@ bool s3_call_init_copy(struct s3_call *call, struct s3 *s3, const char *from, co
     s3_call_init(call, s3, "PUT", to);
     call->http.may_take_long = true;
     return add_source(s3, from, &call->headers) && s3_add_encryption(s3, &call->headers);
-}
-
-static enum alx_code copy_whole(struct s3 *s3, const char *from, const char *to,
-                                struct alx_error *err)
-{
-    struct s3_call call;
-    enum alx_code code;
-
-    code = s3_call_init_copy(&call, s3, from, to) ? s3_call_run(&call, err) : out_of_memory(err);
-    s3_call_deinit(&call);
-    return code;
 }
 
 static enum alx_code start_copying_part(struct s3_upload *upload, const char *from,
@@ -225,8 +194,15 @@ static enum alx_code copy_parts(struct s3 *s3, const char *from, const char *to,
 enum alx_code s3_copy(struct s3 *s3, const char *from, const char *to,
                       const struct ufs_status *status, struct alx_error *err)
 {
-    return s3_copies_whole(s3, status) ? copy_whole(s3, from, to, err)
-                                       : copy_parts(s3, from, to, status, err);
+    struct s3_call call;
+    enum alx_code code;
+
+    if (!s3_copies_whole(s3, status)) {
+        return copy_parts(s3, from, to, status, err);
+    }
+    code = s3_call_init_copy(&call, s3, from, to) ? s3_call_run(&call, err) : out_of_memory(err);
+    s3_call_deinit(&call);
+    return code;
 }
 
 /* --- Bulk deletes --- */
@@ -247,19 +223,9 @@ static bool add_key(struct buf *out, const char *key)
     bool ok = buf_append_text(out, "<Object><Key>");
 
     for (; ok && *key != '\0'; key++) {
-        switch (*key) {
-        case '<':
-            ok = buf_append_text(out, "&lt;");
-            break;
-        case '>':
-            ok = buf_append_text(out, "&gt;");
-            break;
-        case '&':
-            ok = buf_append_text(out, "&amp;");
-            break;
-        default:
-            ok = buf_append(out, key, 1);
-        }
+        const char *entity = *key == '<' ? "&lt;" : *key == '>' ? "&gt;" : "&amp;";
+
+        ok = strchr("<>&", *key) != NULL ? buf_append_text(out, entity) : buf_append(out, key, 1);
     }
     return ok && buf_append_text(out, "</Key></Object>");
 }
@@ -269,7 +235,6 @@ static enum alx_code delete_by_list(struct s3 *s3, const struct s3_entry *entrie
 {
     struct buf body = {0};
     bool ok = buf_append_text(&body, "<Delete><Quiet>true</Quiet>");
-    char md5[S3_MD5_BASE64_BYTES];
     struct s3_call call;
     enum alx_code code;
 
@@ -280,11 +245,7 @@ static enum alx_code delete_by_list(struct s3 *s3, const struct s3_entry *entrie
     s3_call_init(&call, s3, "POST", NULL);
     call.query = "delete=";
     call.http.may_take_long = true;
-    call.http.body = body.data;
-    call.http.body_bytes = body.length_bytes;
-    s3_md5_base64(body.data, body.length_bytes, md5);
-    ok = ok && http_headers_add(&call.headers, "Content-MD5", "%s", md5);
-    code = ok ? s3_call_run(&call, err) : out_of_memory(err);
+    code = ok && s3_call_set_body(&call, &body) ? s3_call_run(&call, err) : out_of_memory(err);
     s3_call_deinit(&call);
     buf_deinit(&body);
     return code;
@@ -299,7 +260,7 @@ static enum alx_code delete_one_by_one(struct s3 *s3, const struct s3_entry *ent
                                        struct alx_error *err)
 {
     struct s3_batch batch;
-    enum alx_code code = ALX_OK, ended;
+    enum alx_code code = ALX_OK;
 
     s3_batch_init(&batch, s3->parallel);
     for (size_t i = 0; code == ALX_OK && i < count; i++) {
@@ -313,9 +274,7 @@ static enum alx_code delete_one_by_one(struct s3 *s3, const struct s3_entry *ent
         s3_call_init(&one->call.call, s3, "DELETE", one->key.text);
         code = s3_batch_start(&batch, &one->call, err);
     }
-    ended = s3_batch_end(&batch, code == ALX_OK ? err : NULL);
-    s3_batch_deinit(&batch);
-    return code != ALX_OK ? code : ended;
+    return s3_batch_end(&batch, code, err);
 }
 
 enum alx_code s3_delete_many(struct s3 *s3, const struct s3_entry *entries, size_t count,
@@ -407,12 +366,8 @@ static enum alx_code fetch_page(struct s3 *s3, const struct s3_listing *listing,
     enum alx_code code;
 
     s3_call_init(&call, s3, "GET", NULL);
-    if (make_query(s3, listing, from, &query)) {
-        call.query = (const char *)query.data;
-        code = s3_call_run(&call, err);
-    } else {
-        code = out_of_memory(err);
-    }
+    call.query = make_query(s3, listing, from, &query) ? (const char *)query.data : NULL;
+    code = call.query != NULL ? s3_call_run(&call, err) : out_of_memory(err);
     if (code == ALX_OK) {
         note_server(s3, &call);
         code = s3_parse_page(&call.http.answer, arena, out, err);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/chars.h"
 #include "common/http/text.h"
 #include "common/ufs/s3/s3_internal.h"
 
@@ -105,12 +106,9 @@ static void region_of_host(const char *host, char out[S3_REGION_BYTES])
 static const char *find_prefix(const char *root, size_t *out_bytes)
 {
     const char *prefix = root + strcspn(root, "/");
-    size_t bytes;
 
     prefix += strspn(prefix, "/");
-    for (bytes = strlen(prefix); bytes > 0 && prefix[bytes - 1] == '/'; bytes--) {
-    }
-    *out_bytes = bytes;
+    *out_bytes = chars_trim_end(prefix, strlen(prefix), "/");
     return prefix;
 }
 

@@ -32,40 +32,20 @@ static enum alx_code out_of_memory(const char *key, struct alx_error *err)
 
 /* --- Walking a tree --- */
 
-/* A directory waiting to be listed. */
-struct folder {
-    struct folder *next;
-    char key[];
-};
-
 struct walk {
     s3_page_fn visit;
     void *context;
-    struct folder *folders;
+    struct text_list folders; /* stack of directories waiting to be listed */
     bool stopped, no_memory;
 };
-
-static bool push_folder(struct walk *walk, const char *key)
-{
-    size_t bytes = strlen(key) + 1;
-    struct folder *folder = malloc(sizeof(*folder) + bytes);
-
-    if (folder == NULL) {
-        walk->no_memory = true;
-        return false;
-    }
-    memcpy(folder->key, key, bytes);
-    folder->next = walk->folders;
-    walk->folders = folder;
-    return true;
-}
 
 static bool visit_folder(void *context, const struct s3_entry *entries, size_t count)
 {
     struct walk *walk = context;
 
     for (size_t i = 0; i < count; i++) {
-        if (entries[i].prefix && !push_folder(walk, entries[i].key)) {
+        if (entries[i].prefix && !text_list_add(&walk->folders, entries[i].key)) {
+            walk->no_memory = true;
             return false;
         }
     }
@@ -90,16 +70,14 @@ static enum alx_code walk_folders(struct s3 *s3, const char *root, s3_page_fn vi
         return code;
     }
     (void)visit_folder(&walk, &itself, 1);
-    while (walk.folders != NULL) {
-        struct folder *folder = walk.folders;
+    while (walk.folders.count > 0 && code == ALX_OK && !walk.stopped && !walk.no_memory) {
+        char *key = walk.folders.items[--walk.folders.count];
 
-        walk.folders = folder->next;
-        if (code == ALX_OK && !walk.stopped && !walk.no_memory) {
-            code = s3_list_keys(s3, &(struct s3_listing){.prefix = folder->key, .flat = true},
-                                visit_folder, &walk, err);
-        }
-        free(folder);
+        code = s3_list_keys(s3, &(struct s3_listing){.prefix = key, .flat = true}, visit_folder,
+                            &walk, err);
+        free(key);
     }
+    text_list_deinit(&walk.folders);
     return code == ALX_OK && walk.no_memory ? out_of_memory(root, err) : code;
 }
 
@@ -125,15 +103,6 @@ struct copying {
     struct s3_batch_call call;
     struct s3_key to;
 };
-
-/* Return the error that a page callback saved. */
-static enum alx_code return_error(const struct alx_error *error, struct alx_error *err)
-{
-    if (err != NULL) {
-        *err = *error;
-    }
-    return error->code;
-}
 
 static bool is_marker(const struct s3_entry *entry)
 {
@@ -186,24 +155,15 @@ static bool copy_page(void *context, const struct s3_entry *entries, size_t coun
 static enum alx_code copy_tree(struct s3 *s3, const char *from, const char *to,
                                struct alx_error *err)
 {
-    struct copies *copies = calloc(1, sizeof(*copies));
-    enum alx_code code, ended;
+    struct copies copies = {.s3 = s3};
+    enum alx_code code = find_trees(s3, from, to, &copies.trees, err);
 
-    if (copies == NULL) {
-        return out_of_memory(from, err);
-    }
-    copies->s3 = s3;
-    s3_batch_init(&copies->batch, s3->parallel);
-    code = find_trees(s3, from, to, &copies->trees, err);
+    s3_batch_init(&copies.batch, s3->parallel);
     if (code == ALX_OK) {
-        code = walk_tree(s3, &copies->trees.of, copy_page, copies, err);
+        code = walk_tree(s3, &copies.trees.of, copy_page, &copies, err);
     }
-    ended = s3_batch_end(&copies->batch, &copies->error);
-    if (code == ALX_OK && (ended != ALX_OK || copies->error.code != ALX_OK)) {
-        code = return_error(&copies->error, err);
-    }
-    s3_batch_deinit(&copies->batch);
-    free(copies);
+    (void)!s3_batch_end(&copies.batch, ALX_OK, &copies.error); /* reported below */
+    code = code == ALX_OK ? ufs_pass_error(&copies.error, err) : code;
     return code == ALX_OK && s3->suffix != NULL ? s3_set_sibling_marker(s3, to, true, err) : code;
 }
 
@@ -344,36 +304,28 @@ static enum alx_code visit_all(struct deletion *deletion, const struct s3_key *t
 {
     enum alx_code code = walk_tree(deletion->s3, tree, visit, deletion, err);
 
-    return code == ALX_OK && deletion->error.code != ALX_OK ? return_error(&deletion->error, err)
-                                                            : code;
+    return code == ALX_OK ? ufs_pass_error(&deletion->error, err) : code;
 }
 
 static enum alx_code delete_tree(struct s3 *s3, const char *path, const char *twin, bool originals,
                                  struct alx_error *err)
 {
-    struct deletion *deletion = calloc(1, sizeof(*deletion));
-    enum alx_code code;
+    struct deletion deletion = {.s3 = s3, .originals = originals};
+    enum alx_code code = find_trees(s3, path, twin, &deletion.trees, err);
 
-    if (deletion == NULL) {
-        return out_of_memory(path, err);
-    }
-    deletion->s3 = s3;
-    deletion->originals = originals;
-    code = find_trees(s3, path, twin, &deletion->trees, err);
     if (code == ALX_OK) {
-        code = visit_all(deletion, &deletion->trees.twin, note_page, err);
+        code = visit_all(&deletion, &deletion.trees.twin, note_page, err);
     }
-    if (code == ALX_OK && deletion->count > 0) {
-        qsort(deletion->twins, deletion->count, sizeof(*deletion->twins), compare_twins);
+    if (code == ALX_OK && deletion.count > 0) {
+        qsort(deletion.twins, deletion.count, sizeof(*deletion.twins), compare_twins);
         s3_forget_marked(s3);
-        code = visit_all(deletion, &deletion->trees.of, delete_page, err);
+        code = visit_all(&deletion, &deletion.trees.of, delete_page, err);
     }
     if (code == ALX_OK && s3->suffix != NULL) { /* the tree's own marker is its sibling */
-        code = s3_find_directory(s3, deletion->trees.twin.text, err);
+        code = s3_find_directory(s3, deletion.trees.twin.text, err);
         code = code == ALX_OK ? s3_set_sibling_marker(s3, path, false, err) : code;
     }
-    free(deletion->twins);
-    free(deletion);
+    free(deletion.twins);
     return code;
 }
 

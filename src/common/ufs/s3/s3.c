@@ -22,14 +22,6 @@ static struct s3 *s3_of(struct ufs *ufs)
     return container_of(ufs, struct s3, base);
 }
 
-static enum alx_code fail_as(const struct alx_error *own, struct alx_error *err)
-{
-    if (err != NULL) {
-        *err = *own;
-    }
-    return own->code;
-}
-
 /* --- Directory existence --- */
 
 static bool note_any(void *context, const struct s3_entry *entries, size_t count)
@@ -81,7 +73,7 @@ static enum alx_code find_marker(struct s3 *s3, const char *key, struct alx_erro
     if (code == ALX_INVALID_ARGUMENT || (code == ALX_OK && status.length_bytes > 0)) {
         return alx_fail(err, ALX_NOT_FOUND, "%.300s: not found", key);
     }
-    return code == ALX_OK ? ALX_OK : fail_as(&own, err);
+    return code == ALX_OK ? ALX_OK : ufs_pass_error(&own, err);
 }
 
 enum alx_code s3_find_directory(struct s3 *s3, const char *key, struct alx_error *err)
@@ -376,7 +368,7 @@ static enum alx_code keep_marker(struct s3 *s3, const char *key, struct alx_erro
         note_marked(s3, key); /* avoid retrying for every file */
         return ALX_OK;
     }
-    return code == ALX_OK ? ALX_OK : fail_as(&own, err);
+    return code == ALX_OK ? ALX_OK : ufs_pass_error(&own, err);
 }
 
 enum alx_code s3_keep_parent(struct s3 *s3, const char *path, struct alx_error *err)
@@ -445,7 +437,7 @@ enum alx_code s3_stat(struct ufs *ufs, const char *path, struct ufs_status *out,
         return ALX_OK;
     }
     if (code != ALX_OK && code != ALX_NOT_FOUND && code != ALX_PERMISSION_DENIED) {
-        return fail_as(&refused, err);
+        return ufs_pass_error(&refused, err);
     }
     /* An empty object may be another tool's directory marker. */
     found = s3_key_of(s3, path, true, &key, err);
@@ -460,7 +452,8 @@ enum alx_code s3_stat(struct ufs *ufs, const char *path, struct ufs_status *out,
         *out = file;
         return ALX_OK;
     }
-    return found == ALX_NOT_FOUND && code == ALX_PERMISSION_DENIED ? fail_as(&refused, err) : found;
+    return found == ALX_NOT_FOUND && code == ALX_PERMISSION_DENIED ? ufs_pass_error(&refused, err)
+                                                                   : found;
 }
 
 /* --- Changes --- */
@@ -585,19 +578,9 @@ static enum alx_code s3_check_writable(struct ufs *ufs, const char *path, struct
     }
     s3_call_init(&call, s3, "PUT", key.text);
     call.query = "partNumber=1&uploadId=0";
-    call.retry = &fail_fast;
-    code = s3_call_run(&call, &refused);
-    s3_call_deinit(&call);
-    return code == ALX_PERMISSION_DENIED ? fail_as(&refused, err) : ALX_OK;
-}
-
-static enum alx_code s3_space(struct ufs *ufs, int64_t *out_total_bytes, int64_t *out_used_bytes,
-                              struct alx_error *err)
-{
-    (void)ufs;
-    (void)err;
-    *out_total_bytes = *out_used_bytes = -1;
-    return ALX_OK;
+    call.http.retry = &fail_fast;
+    code = s3_call_finish(&call, &refused);
+    return code == ALX_PERMISSION_DENIED ? ufs_pass_error(&refused, err) : ALX_OK;
 }
 
 const struct ufs_driver ufs_s3_driver = {
@@ -626,6 +609,6 @@ const struct ufs_driver ufs_s3_driver = {
     .copy = s3_copy_all,
     .end_copy = s3_end_copy,
     .check_writable = s3_check_writable,
-    .space = s3_space,
+    .space = ufs_space_unknown,
     .clean_up = s3_clean_up,
 };

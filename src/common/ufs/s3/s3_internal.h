@@ -5,6 +5,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "common/base/latch.h"
 #include "common/base/map.h"
 #include "common/http/http.h"
 #include "common/ufs/s3/credentials.h"
@@ -98,7 +99,6 @@ struct s3_call {
     const char *key;             /* borrowed; NULL: the bucket */
     const char *query;           /* as s3_signing.query; borrowed */
     struct http_headers headers; /* in addition to the standard headers */
-    const struct http_retry *retry;
     /* Called exactly once after s3_call_start(). May free the call. */
     void (*done)(struct s3_call *call);
     /* Private. */
@@ -114,6 +114,10 @@ void s3_call_init(struct s3_call *call, struct s3 *s3, const char *method, const
 void s3_call_deinit(struct s3_call *call);
 /* Send the request and wait for the reply. Errors as for s3_call_check(). */
 ALX_MUST_USE enum alx_code s3_call_run(struct s3_call *call, struct alx_error *err);
+/* Like s3_call_run() followed by s3_call_deinit(), for a call whose reply is not needed. */
+ALX_MUST_USE enum alx_code s3_call_finish(struct s3_call *call, struct alx_error *err);
+/* Send @data (borrowed) as the body, with its Content-MD5. Returns false if out of memory. */
+ALX_MUST_USE bool s3_call_set_body(struct s3_call *call, const struct buf *data);
 /* Start the request. If this fails, @done is never called. */
 ALX_MUST_USE enum alx_code s3_call_start(struct s3_call *call, struct alx_error *err);
 /* Translate the reply into the error codes of ufs.h; call from @done. A missing bucket is
@@ -125,17 +129,17 @@ void s3_call_status(const struct s3_call *call, struct ufs_status *out);
 
 /* A set of concurrent calls. Each is allocated with malloc() and freed when it completes. */
 struct s3_batch {
-    unsigned running, running_max;
+    struct latch running;
+    unsigned running_max;
     pthread_mutex_t lock;
-    pthread_cond_t wake;
     struct alx_error error; /* first error */
 };
 struct s3_batch_call {
     struct s3_call call;
     /* Called on success, under the batch's lock, before the call is freed. May be NULL. */
     void (*succeeded)(struct s3_batch_call *call);
-    void (*release)(
-        struct s3_batch_call *call); /* Frees the caller's additional resources. May be NULL. */
+    /* Frees the caller's additional resources. May be NULL. */
+    void (*release)(struct s3_batch_call *call);
     struct s3_batch *batch;
 };
 void s3_batch_init(struct s3_batch *batch, unsigned running_max);
@@ -143,9 +147,9 @@ void s3_batch_init(struct s3_batch *batch, unsigned running_max);
  * error may be that of an earlier call. */
 ALX_MUST_USE enum alx_code s3_batch_start(struct s3_batch *batch, struct s3_batch_call *call,
                                           struct alx_error *err);
-/* Wait for all calls. */
-ALX_MUST_USE enum alx_code s3_batch_end(struct s3_batch *batch, struct alx_error *err);
-void s3_batch_deinit(struct s3_batch *batch);
+/* Wait for all calls. Returns @code if it is an error, else the first error of a call. */
+ALX_MUST_USE enum alx_code s3_batch_end(struct s3_batch *batch, enum alx_code code,
+                                        struct alx_error *err);
 /* Free a call that was not started. */
 void s3_batch_call_free(struct s3_batch_call *call);
 

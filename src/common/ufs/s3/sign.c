@@ -57,11 +57,6 @@ void s3_md5_base64(const void *data, size_t bytes, char out[S3_MD5_BASE64_BYTES]
 
 /* --- The canonical request --- */
 
-static int by_name(const struct http_header *a, const struct http_header *b)
-{
-    return strcasecmp(a->name, b->name);
-}
-
 /* Sort the headers, including Host, by name. Returns their count. */
 static size_t sort_headers(const struct s3_signing *signing, struct http_header *out)
 {
@@ -75,7 +70,7 @@ static size_t sort_headers(const struct s3_signing *signing, struct http_header 
                                                             (char *)(uintptr_t)signing->host};
         size_t at = count++;
 
-        for (; at > 0 && by_name(&out[at - 1], &one) > 0; at--) {
+        for (; at > 0 && strcasecmp(out[at - 1].name, one.name) > 0; at--) {
             out[at] = out[at - 1];
         }
         out[at] = one;

@@ -1,11 +1,12 @@
 /* Multipart uploads. Parts are sent concurrently, and the object appears on completion. Completing
  * needs only the upload's saved state, so another process can do it. */
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/array.h"
+#include "common/base/assert.h"
+#include "common/base/chars.h"
 #include "common/base/times.h"
 #include "common/http/text.h"
 #include "common/ufs/s3/s3_internal.h"
@@ -108,10 +109,9 @@ static bool parse_md5(const char *etag, uint8_t out[S3_MD5_BYTES])
 {
     etag += etag[0] == '"';
     for (size_t i = 0; i < S3_MD5_BYTES; i++) {
-        unsigned byte;
+        int byte = chars_parse_hex(etag + 2 * i, 2);
 
-        if (!isxdigit((unsigned char)etag[2 * i]) || !isxdigit((unsigned char)etag[2 * i + 1]) ||
-            sscanf(etag + 2 * i, "%2x", &byte) != 1) {
+        if (byte < 0) {
             return false;
         }
         out[i] = (uint8_t)byte;
@@ -131,9 +131,7 @@ static void predict_etag(struct s3_upload *upload)
     }
     if (ok) {
         s3_md5(all, (size_t)facts->part_count * S3_MD5_BYTES, one);
-        for (size_t i = 0; i < S3_MD5_BYTES; i++) {
-            (void)snprintf(facts->whole + 2 * i, 3, "%02x", one[i]);
-        }
+        s3_write_hex(one, S3_MD5_BYTES, facts->whole);
         (void)snprintf(facts->whole + 2 * S3_MD5_BYTES, 12, "-%u", facts->part_count);
     }
     free(all);
@@ -143,7 +141,7 @@ static void predict_etag(struct s3_upload *upload)
 
 enum alx_code s3_upload_wait(struct s3_upload *upload, struct alx_error *err)
 {
-    enum alx_code code = s3_batch_end(&upload->batch, err);
+    enum alx_code code = s3_batch_end(&upload->batch, ALX_OK, err);
 
     if (code == ALX_OK) {
         predict_etag(upload);
@@ -245,17 +243,14 @@ static enum alx_code try_to_complete(struct s3 *s3, const char *key, const char 
                                      struct alx_error *err)
 {
     struct s3_call call;
-    enum alx_code code;
 
     s3_call_init(&call, s3, "POST", key);
     call.query = query;
     call.http.body = body->data;
     call.http.body_bytes = body->length_bytes;
     call.http.may_take_long = true; /* some gateways join the parts by copying them */
-    call.retry = retry;
-    code = s3_call_run(&call, err);
-    s3_call_deinit(&call);
-    return code;
+    call.http.retry = retry;
+    return s3_call_finish(&call, err);
 }
 
 static enum alx_code complete_upload(struct s3 *s3, const char *key,
@@ -289,10 +284,7 @@ static enum alx_code complete_upload(struct s3 *s3, const char *key,
     if (code == ALX_NOT_FOUND) {
         code = check_completed(s3, key, facts, &own);
     }
-    if (code != ALX_OK && err != NULL) {
-        *err = own;
-    }
-    return code;
+    return code == ALX_OK ? ALX_OK : ufs_pass_error(&own, err);
 }
 
 enum alx_code s3_upload_abort(struct s3 *s3, const char *key, const struct s3_upload_state *facts,
@@ -308,14 +300,13 @@ enum alx_code s3_upload_abort(struct s3 *s3, const char *key, const struct s3_up
     (void)snprintf(query, sizeof(query), "uploadId=%s", facts->id);
     s3_call_init(&call, s3, "DELETE", key);
     call.query = query;
-    code = s3_call_run(&call, err);
-    s3_call_deinit(&call);
+    code = s3_call_finish(&call, err);
     return code == ALX_NOT_FOUND ? ALX_OK : code;
 }
 
 void s3_upload_detach(struct s3_upload *upload)
 {
-    s3_batch_deinit(&upload->batch);
+    ALX_ASSERT(upload->batch.running.count == 0);
     free(upload->etags);
 }
 
@@ -361,9 +352,6 @@ enum alx_code s3_complete(struct s3 *s3, const char *key, const struct s3_upload
     } else if (code == ALX_NOT_FOUND) {
         code = check_completed(s3, key, facts, &own);
     }
-    if (code != ALX_OK && err != NULL) {
-        *err = own;
-    }
     buf_deinit(&list.xml);
-    return code;
+    return code == ALX_OK ? ALX_OK : ufs_pass_error(&own, err);
 }

@@ -81,7 +81,6 @@ static void release_data(struct s3_batch_call *call)
 /* Send the buffered data as a part and start a new buffer. */
 static enum alx_code send_part(struct writer *writer, struct alx_error *err)
 {
-    char md5[S3_MD5_BASE64_BYTES];
     struct s3_batch_call *call;
     enum alx_code code;
 
@@ -93,15 +92,12 @@ static enum alx_code send_part(struct writer *writer, struct alx_error *err)
         writer->uploading = true;
     }
     call = s3_upload_part(&writer->upload);
-    s3_md5_base64(writer->data.data, writer->data.length_bytes, md5);
-    if (call == NULL || !http_headers_add(&call->call.headers, "Content-MD5", "%s", md5)) {
+    if (call == NULL || !s3_call_set_body(&call->call, &writer->data)) {
         if (call != NULL) {
             s3_batch_call_free(call);
         }
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "writing %.300s: out of memory", writer->path);
     }
-    call->call.http.body = writer->data.data;
-    call->call.http.body_bytes = writer->data.length_bytes;
     call->release = release_data;
     writer->upload.facts.length_bytes += writer->data.length_bytes;
     writer->data = (struct buf){0};
@@ -147,10 +143,7 @@ enum alx_code s3_write(struct ufs_writer *base, const void *data, size_t length_
     if (writer->error.code == ALX_OK) {
         (void)!append(writer, data, length_bytes, &writer->error);
     }
-    if (writer->error.code != ALX_OK && err != NULL) {
-        *err = writer->error;
-    }
-    return writer->error.code;
+    return ufs_pass_error(&writer->error, err);
 }
 
 /* --- Commit --- */
@@ -178,12 +171,9 @@ static enum alx_code put_whole(struct writer *writer, struct ufs_status *out, st
 enum alx_code s3_commit(struct ufs_writer *base, struct ufs_status *out, struct alx_error *err)
 {
     struct writer *writer = writer_of(base);
-    enum alx_code code = writer->error.code;
+    enum alx_code code = ufs_pass_error(&writer->error, err);
 
     if (code != ALX_OK) {
-        if (err != NULL) {
-            *err = writer->error;
-        }
         s3_abort(base);
         return code;
     }
@@ -237,16 +227,9 @@ enum alx_code s3_commit_hidden(struct ufs_writer *base, struct ufs_status *out, 
 {
     struct writer *writer = writer_of(base);
     struct s3_upload *upload = &writer->upload;
-    enum alx_code code = writer->error.code;
+    enum alx_code code = ufs_pass_error(&writer->error, err);
 
-    if (code != ALX_OK) {
-        if (err != NULL) {
-            *err = writer->error;
-        }
-        s3_abort(base);
-        return code;
-    }
-    if (writer->data.length_bytes > 0) { /* an empty object needs no upload */
+    if (code == ALX_OK && writer->data.length_bytes > 0) { /* an empty object needs no upload */
         code = send_part(writer, err);
     }
     if (code == ALX_OK && writer->uploading) {

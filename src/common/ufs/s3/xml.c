@@ -5,7 +5,6 @@
  * digits before parsing. */
 #include "common/ufs/s3/xml.h"
 
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +13,7 @@
 #include <expat.h>
 
 #include "common/base/array.h"
+#include "common/base/chars.h"
 #include "common/http/text.h"
 
 /* Expat 2.9 deprecates XML_GetCurrentByteIndex(), but older versions lack its successor. */
@@ -28,29 +28,8 @@
 
 static bool is_forbidden(unsigned long code)
 {
-    return (code < ' ' && code != '\t' && code != '\n' && code != '\r') ||
-           (code >= 0xd800 && code <= 0xdfff) || code == 0xfffe || code == 0xffff ||
-           code > 0x10ffff;
-}
-
-/* Return the length of the multibyte character at @text, or 0 if it is invalid UTF-8 or must be
- * masked. */
-static size_t measure_character(const uint8_t *text, size_t bytes)
-{
-    static const unsigned long least[] = {0, 0, 0x80, 0x800, 0x10000};
-    size_t count = text[0] >= 0xf0 ? 4 : text[0] >= 0xe0 ? 3 : 2;
-    unsigned long code = text[0] & (0xffu >> (count + 1));
-
-    if (text[0] < 0xc0 || text[0] >= 0xf8 || count > bytes) {
-        return 0;
-    }
-    for (size_t i = 1; i < count; i++) {
-        if ((text[i] & 0xc0) != 0x80) {
-            return 0;
-        }
-        code = code << 6 | (text[i] & 0x3fu);
-    }
-    return code < least[count] || is_forbidden(code) || code == 0xfdd0 ? 0 : count;
+    return (code < ' ' && code != '\t' && code != '\n' && code != '\r') || code == 0xfffe ||
+           code == 0xffff;
 }
 
 /* Return the length of a reference such as "&#x01;" or "&#1;" to an illegal control character, else
@@ -86,8 +65,10 @@ static bool mask(const struct buf *xml, struct buf *out)
         size_t plain = 1, masked = 0;
 
         if (byte >= 0x80) {
-            plain = measure_character(text + at, bytes - at);
-            masked = plain == 0;
+            uint32_t code;
+
+            plain = utf8_get(text + at, bytes - at, &code);
+            masked = plain == 0 || is_forbidden(code) || code == 0xfdd0;
         } else if (byte == '&') {
             masked = measure_reference(text + at, bytes - at, &byte);
         } else if (byte < ' ') {
@@ -110,11 +91,11 @@ static void unmask(char *text)
     char *to = text;
 
     while (*text != '\0') {
-        if (strncmp(text, MASK, MASK_BYTES) == 0 && isxdigit((unsigned char)text[MASK_BYTES]) &&
-            isxdigit((unsigned char)text[MASK_BYTES + 1])) {
-            const char digits[] = {text[MASK_BYTES], text[MASK_BYTES + 1], '\0'};
+        bool masked = strncmp(text, MASK, MASK_BYTES) == 0;
+        int byte = masked ? chars_parse_hex(text + MASK_BYTES, 2) : -1;
 
-            *to++ = (char)strtoul(digits, NULL, 16);
+        if (byte >= 0) {
+            *to++ = (char)byte;
             text += MASK_BYTES + 2;
         } else {
             *to++ = *text++;
