@@ -143,24 +143,15 @@ static const char *parse_numbers(const char *value, struct fs_move *move)
     char flags[4] = "";
     int names = 0;
 
-    if (sscanf(value, "%3[01] %" SCNx64 " %" SCNx64 "%n", flags, &move->parent_id,
-               &move->to_parent_id, &names) != 3) {
+    if (sscanf(value, "%3[01] %" SCNx64 " %" SCNx64 " %" SCNx64 " %" SCNx64 "%n", flags,
+               &move->parent_id, &move->to_parent_id, &move->operation_high, &move->operation_low,
+               &names) != 5 ||
+        strlen(flags) != 3) {
         return NULL;
     }
     move->replaces = flags[0] == '1';
-    if (strlen(flags) == 3) {
-        int operation = names;
-
-        move->may_replace = flags[1] == '1';
-        move->rewrites = flags[2] == '1';
-        if (sscanf(value + operation, " %" SCNx64 " %" SCNx64 "%n", &move->operation_high,
-                   &move->operation_low, &names) != 2) {
-            return NULL;
-        }
-        names += operation;
-    } else if (strlen(flags) != 1) { /* the first format had one flag and recorded only copies */
-        return NULL;
-    }
+    move->may_replace = flags[1] == '1';
+    move->rewrites = flags[2] == '1';
     return value[names] == ' ' ? value + names + 1 : NULL;
 }
 

@@ -149,8 +149,7 @@ static void a_delete_can_be_retried_after_a_crash(void **state)
     expect("a", 0, NULL);
 }
 
-/* The first version of the record format was written only for copies. */
-static void a_copy_recorded_in_the_old_format_is_rolled_back(void **state)
+static void a_recorded_copy_is_rolled_back(void **state)
 {
     Alluxd__Journal__Command command =
         journal_command(master.clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_KEYS);
@@ -167,7 +166,7 @@ static void a_copy_recorded_in_the_old_format_is_rolled_back(void **state)
     id = id_of("/a");
     shell("cp -r ufs/a ufs/'1 b'");
     namespace_moving_key(id, key);
-    (void)snprintf(value, sizeof(value), "0 %" PRIx64 " %" PRIx64 " a/1 b", root, root);
+    (void)snprintf(value, sizeof(value), "000 %" PRIx64 " %" PRIx64 " 0 0 a/1 b", root, root);
     note.space = (char *)(uintptr_t)MOVING_SPACE;
     note.key = key;
     note.value = value;
@@ -841,8 +840,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_externally_deleted_file_is_not_renamed, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(a_delete_can_be_retried_after_a_crash, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_copy_recorded_in_the_old_format_is_rolled_back, set_up,
-                                        tear_down),
+        cmocka_unit_test_setup_teardown(a_recorded_copy_is_rolled_back, set_up, tear_down),
         cmocka_unit_test_setup_teardown(absent_names_are_looked_up_while_their_directory_is_copied,
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(copies_stay_when_another_master_may_need_them, set_up,
