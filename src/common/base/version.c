@@ -20,7 +20,7 @@ enum alx_code protocol_fail_mismatch(struct alx_error *err, const char *server,
 
 bool protocol_is_mismatch(const struct alx_error *err)
 {
-    return err->code == ALX_FAILED_PRECONDITION && err->posix == PROTOCOL_MISMATCH_ERRNO;
+    return err->code != ALX_OK && err->posix == PROTOCOL_MISMATCH_ERRNO;
 }
 
 const char *version_release(void)

@@ -23,6 +23,7 @@
 #include "common/base/map.h"
 #include "common/base/messages.h"
 #include "common/base/random.h"
+#include "common/base/version.h"
 #include "common/rpc/client/known_masters.h"
 #include "common/rpc/client/master_link.h"
 
@@ -214,6 +215,7 @@ static enum alx_code call_leader(struct master_client *client, const char *path,
                                  ProtobufCMessage **out_reply, struct alx_error *err)
 {
     struct deadline deadline;
+    enum alx_code code;
 
     if (master_call_may_take_long(path)) {
         calling = client;
@@ -223,11 +225,17 @@ static enum alx_code call_leader(struct master_client *client, const char *path,
         deadline_start(&deadline, CALL_MS, NULL);
         deadline.strict = true;
     }
-    return master_count(client->link) == 1
+    code = master_count(client->link) == 1
                ? master_call_one(client->link, 0, &deadline, path, request, reply_type, arena,
                                  out_reply, err)
                : master_call(client->link, &deadline, path, request, reply_type, arena, out_reply,
                              err);
+    /* A master of another version has decided nothing. Callers must keep their data, as in an
+     * outage. */
+    if (code != ALX_OK && protocol_is_mismatch(err)) {
+        code = err->code = ALX_UNAVAILABLE;
+    }
+    return code;
 }
 
 enum alx_code master_client_call(struct master_client *client, const char *path,
