@@ -87,6 +87,12 @@ def test_the_clients_page_lists_mounts_and_their_load(node):
     assert [(each["bytesRead"], each["exited"]) for each in clients("alluxio")] == [(1000, True)]
 
 
+def test_clients_are_hidden_with_the_file_information(make_node):
+    node = make_node({"alluxio.web.file.info.enabled": "false"}).start()
+    with pytest.raises(OSError, match="403"):
+        web_json(node.web_port, "master/webui_clients")
+
+
 def test_the_log_level_is_served_on_the_job_service_ports(make_node):
     ports = dict(zip(("master", "worker"), free_ports(2)))
     make_node({f"alluxio.job.{role}.web.port": port for role, port in ports.items()}).start()

@@ -236,11 +236,17 @@ int web_clients(void *context, const struct web_request *request, struct web_res
     const struct master_web *web = context;
     uint64_t now_ms = clock_mono_ms(web->master->clock);
     size_t count;
-    struct client_info *all = clients_list(web->master->clock, &count);
-    json_t *clients = all != NULL ? json_array() : NULL;
+    struct client_info *all;
+    json_t *clients;
     struct journal_status status;
 
     (void)request;
+    if (!web_site_shows_files(web->master->conf)) {
+        return web_refuse(answer, 403,
+                          "clients are not shown: " CONF_ALLUXIO_WEB_FILE_INFO_ENABLED "=false");
+    }
+    all = clients_list(web->master->clock, &count);
+    clients = all != NULL ? json_array() : NULL;
     for (size_t i = 0; i < count; i++) {
         (void)json_array_append_new(clients, client_json(&all[i], now_ms));
     }
