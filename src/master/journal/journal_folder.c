@@ -110,14 +110,19 @@ static enum alx_code refuse_alluxio_journal(const struct journal_paths *paths,
 
 static enum alx_code fail_not_formatted(const struct journal_paths *paths, struct alx_error *err)
 {
-    enum alx_code code = refuse_alluxio_journal(paths, err);
-
-    return code != ALX_OK
-               ? code
-               : alx_fail(err, ALX_FAILED_PRECONDITION,
-                          "there is no journal in %s: see whether its disk is mounted; or, to "
-                          "begin one, run: alluxio formatJournal",
-                          paths->folder);
+    if (refuse_alluxio_journal(paths, err) != ALX_OK) {
+        return err->code;
+    }
+    if (access(paths->applied, F_OK) == 0) { /* a master has run here */
+        return alx_fail(err, ALX_FAILED_PRECONDITION,
+                        "the journal in %s is damaged: %s is missing; restore it from a copy. "
+                        "Formatting would erase the rest of the journal",
+                        paths->folder, paths->identity);
+    }
+    return alx_fail(err, ALX_FAILED_PRECONDITION,
+                    "there is no journal in %s: see whether its disk is mounted; or, to "
+                    "begin one, run: alluxio formatJournal",
+                    paths->folder);
 }
 
 /* Copy the rest of the line that begins with @name. Leaves @out unchanged if there is none. */

@@ -164,10 +164,10 @@ static enum alx_code check_end(const struct journal *journal, const struct log_s
     }
     return alx_fail(err, ALX_DATA_LOSS,
                     "the journal in %s ends with entry %" PRIu64
-                    ", but later writes were acknowledged: a file is damaged or missing%s%s",
+                    ", but later writes were acknowledged: a file is damaged or missing%s%s%s",
                     journal->paths.raft, stored->last_index,
-                    alone ? "; to go on without the lost changes, remove " : "",
-                    alone ? journal->paths.applied : "");
+                    alone ? " (to accept that loss, remove " : "",
+                    alone ? journal->paths.applied : "", alone ? ")" : "");
 }
 
 /* Return the highest index known to be committed: the checkpoint's, or the last one applied. */

@@ -132,7 +132,7 @@ static void find_journal(struct problems *problems, const struct master_web *web
             problems, LEVEL_ERROR, "masters",
             "The disk of this master's journal is full: changes are refused until space is freed.");
     }
-    if (status->leader_address[0] == '\0') {
+    if (status->leader_address[0] == '\0' && status->phase != JOURNAL_FAILED) {
         add_problem(problems, LEVEL_ERROR, "masters", "No master leads: %s",
                     status->waits_for[0] != '\0'
                         ? status->waits_for
