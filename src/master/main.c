@@ -42,6 +42,7 @@ struct arguments {
     const char *backup, *output;
     uint64_t start, end;
     bool force;
+    bool bad_value; /* the rejected option is known */
 };
 
 /* Print a one-line error for a terminal or the systemd journal. */
@@ -171,8 +172,8 @@ static int serve(struct conf *conf, const char *backup)
         check_hostname(conf, &err) != ALX_OK || master_start(conf, &master, &err) != ALX_OK) {
         return print_failure(&err);
     }
-    LOG_INFO("event=serving rpc=%s:%u web=%u version=%s", master->host, master->rpc_port,
-             master->web_port, master->version);
+    LOG_INFO("event=serving rpc=%s:%u web=%u version=%s alluxio_version=%s", master->host,
+             master->rpc_port, master->web_port, version_release(), master->version);
     daemon_notify("READY=1");
     int signal_number = daemon_wait();
     daemon_notify("STOPPING=1");
@@ -276,6 +277,7 @@ static const char *parse_arguments(int argc, char **argv, struct arguments *out)
             }
         }
         if (!good) {
+            out->bad_value = takes_value;
             return argument;
         }
         i += takes_value;
@@ -330,8 +332,8 @@ int main(int argc, char **argv)
         if (help) {
             (void)fputs(usage, stdout);
         } else {
-            (void)fprintf(stderr,
-                          "alluxio-master: unknown option, or missing or invalid value: %s\n%s",
+            (void)fprintf(stderr, "alluxio-master: %s %s\n%s",
+                          arguments.bad_value ? "missing or invalid value for" : "unknown option",
                           wrong, usage);
         }
         free(args.overrides);

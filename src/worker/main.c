@@ -47,8 +47,8 @@ static void log_serving(struct run_state *run_state)
 {
     struct worker *worker = atomic_load(&run_state->worker);
 
-    LOG_INFO("event=serving rpc=%s:%u web=%u version=%s", worker->address.host,
-             worker->address.rpc_port, worker->address.web_port, ALLUXD_VERSION);
+    LOG_INFO("event=serving rpc=%s:%u web=%u version=%s alluxio_version=%s", worker->address.host,
+             worker->address.rpc_port, worker->address.web_port, version_release(), ALLUXD_VERSION);
     daemon_notify("READY=1");
 }
 

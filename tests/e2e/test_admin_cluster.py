@@ -326,7 +326,7 @@ def test_a_master_of_another_cluster_does_not_serve(masters):
             Channel(stray.master_address).call("FileSystemMasterClientService", "GetStatus", path="/")
         assert "formatJournal" in error.value.details()
         assert tree(masters.node)[0].endswith("/ours")
-        assert stray.master.text().count("event=gave_way") == 1
+        assert stray.master.text().count("event=journal_foreign") == 1
         stray.master.stop()
     stray.format_master()
     stray.start_master()

@@ -69,7 +69,7 @@ int watchdog_main(const char *connection, const char *served_pid)
     struct pollfd events[2] = {{.events = POLLIN}, {.events = POLLIN}};
     sigset_t all;
 
-    (void)prctl(PR_SET_NAME, "fuse-rescuer");
+    (void)prctl(PR_SET_NAME, "fuse-watchdog");
     closefrom(STDERR_FILENO + 1); /* /dev/fuse must not stay open here */
     (void)sigfillset(&all);       /* do not exit before the mount process */
     (void)sigprocmask(SIG_BLOCK, &all, NULL);

@@ -10,7 +10,7 @@
 #ifndef ALX_FUSE_WATCHDOG_H
 #define ALX_FUSE_WATCHDOG_H
 
-#define WATCHDOG_NAME "alluxio-fuse-rescuer"
+#define WATCHDOG_NAME "alluxio-fuse-watchdog"
 
 /* Start the watchdog after mounting @point. The calling thread must live as long as the process. */
 void watchdog_start(const char *point);

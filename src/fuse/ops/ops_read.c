@@ -42,7 +42,7 @@ struct read_buffer {
 
 static void make_buffer_key(void)
 {
-    (void)pthread_key_create(&buffer_key, free); /* fails only with 1,024 keys in use */
+    (void)pthread_key_create(&buffer_key, free); /* fails only at PTHREAD_KEYS_MAX */
 }
 
 /* Return this thread's buffer, which grows to the size of its largest read. */

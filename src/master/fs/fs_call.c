@@ -594,7 +594,7 @@ static void on_paths_locked(struct ufs_change *change)
     fs_run_in(call, call->master->names, continue_locked);
 }
 
-/* Called while the call is queued in the guard, which keeps it alive. */
+/* Called while the UFS change waits for its path lock. The call is not freed before then. */
 static bool given_up(const struct ufs_change *change)
 {
     return is_given_up(container_of(change, struct fs_call, change));

@@ -262,7 +262,8 @@ void journal_stand_aside(struct journal *journal)
     struct alx_error why;
 
     journal_explain_foreign(journal, &why);
-    LOG_ERROR("event=gave_way reason=\"%s\" action=refuse_all_requests", log_text(why.message));
+    LOG_ERROR("event=journal_foreign reason=\"%s\" action=refuse_all_requests",
+              log_text(why.message));
     journal->failing = true;
     journal->reopen_at_ms = UINT64_MAX;
     end_lease(journal);

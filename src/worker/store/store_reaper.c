@@ -339,7 +339,8 @@ static void check_dir(struct store *store, struct tier_dir *dir)
         error = unlink(path) == 0 ? 0 : errno;
     }
     if (error != 0 && !dir_failed(store, dir, error, path)) {
-        LOG_WARN("event=storage_check dir=%s error=\"%s\"", dir->root, strerrordesc_np(error));
+        LOG_WARN("event=storage_write_test_failed dir=%s error=\"%s\"", dir->root,
+                 strerrordesc_np(error));
     }
 }
 

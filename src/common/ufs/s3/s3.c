@@ -363,7 +363,7 @@ static enum alx_code keep_marker(struct s3 *s3, const char *key, struct alx_erro
     enum alx_code code = put_marker(s3, key, &own);
 
     if (code == ALX_INVALID_ARGUMENT) {
-        LOG_WARN("event=directory_unmarked error=\"%s\" action=leave_implicit",
+        LOG_WARN("event=directory_marker_refused error=\"%s\" action=continue_without_marker",
                  log_text(own.message));
         note_marked(s3, key); /* avoid retrying for every file */
         return ALX_OK;
