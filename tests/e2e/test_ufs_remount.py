@@ -173,10 +173,14 @@ def test_calls_fail_fast_when_the_ufs_is_unavailable(make_node):
         assert (mount.point / "sh/f").read_text() == "f"
         # The same holds for a dead worker, once the shared retry time has run out.
         node.worker.kill()
-        for _ in range(20):
-            with pytest.raises(OSError, match="Input/output error"):
-                (mount.point / "sh/g").read_text()
-        assert "no worker has answered" in mount.daemon.text()
+
+        def fail_reads():
+            for _ in range(20):
+                with pytest.raises(OSError, match="Input/output error"):
+                    (mount.point / "sh/g").read_text()
+            return "no worker has answered" in mount.daemon.text()
+
+        wait_until(fail_reads, "the cause is logged")  # the mount logs one failure per second
         done = node.alluxio("fs", f"-D{RETRY}=500ms", "cat", "/sh/g", check=False)
         assert done.returncode != 0 and "no worker has answered" in done.stdout + done.stderr
         assert time.monotonic() - began < DEADLINE_S
