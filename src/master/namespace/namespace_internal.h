@@ -54,9 +54,9 @@ struct namespace
     struct namespace_options options;
     pthread_rwlock_t lock;
     struct metric *lock_waits; /* waits for @lock */
+    _Atomic bool full; /* the metastore was full after the last change; read without @lock */
     struct metastore *store;
-    bool on_disk;      /* @store is a RocksDB metastore */
-    _Atomic bool full; /* the metastore was full after the last change */
+    bool on_disk; /* @store is a RocksDB metastore */
     /* State of the command being applied. */
     struct arena *scratch;
     uint64_t change, client; /* as in namespace_notice */

@@ -554,7 +554,7 @@ enum alx_code namespace_new_beside(struct namespace *ns, struct namespace **out,
     return namespace_new(&options, out, err);
 }
 
-/* The content is everything but the options and the lock. */
+/* The content is everything but the options, the lock, and what is read without the lock. */
 #define CONTENT_OFFSET offsetof(struct namespace, store)
 
 static void swap_content(struct namespace *ns, struct namespace *other)
@@ -568,6 +568,7 @@ static void swap_content(struct namespace *ns, struct namespace *other)
     memcpy((char *)&kept + CONTENT_OFFSET, mine, bytes);
     memcpy(mine, its, bytes);
     memcpy(its, (char *)&kept + CONTENT_OFFSET, bytes);
+    ns->full = other->full;
     /* Invalidate state derived from the old keys and mounts. */
     ns->keys_version = kept.keys_version > ns->keys_version ? kept.keys_version : ns->keys_version;
     ns->keys_version++;
