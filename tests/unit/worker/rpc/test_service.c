@@ -120,8 +120,10 @@ static void a_mount_is_reopened_only_when_it_changes(void **state)
     free(result.data);
     assert_ptr_equal(mount_find(fixture.worker->mounts, 1), mount);
     /* The mount id is reused for another mount, whose root is the parent of the first one's. */
+    (void)pthread_mutex_lock(&fixture.master.lock); /* heartbeats read the URI */
     (void)snprintf(fixture.master.ufs_uri, sizeof(fixture.master.ufs_uri), "%s",
                    fixture.place.root);
+    (void)pthread_mutex_unlock(&fixture.master.lock);
     (void)snprintf(path, sizeof(path), "%s/ufs/b", fixture.place.root);
     assert_int_equal(link(path, elsewhere->ufs_path), 0);
     result = read_block(&fixture, elsewhere, 0, 0, 100, false);
