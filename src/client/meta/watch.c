@@ -17,8 +17,8 @@
 struct watch {
     struct alx_fs *fs;
     struct watch_listener listener;
-    _Atomic uint64_t known; /* number of the last reply */
-    uint64_t configuration; /* from the last reply that included it */
+    _Atomic uint64_t known;         /* number of the last reply */
+    _Atomic uint64_t configuration; /* from the last reply that included it */
     uint64_t trusted_until_ns;
     _Atomic bool failing; /* the failure has been logged */
     pthread_t thread;

@@ -233,11 +233,13 @@ static void finish_job(struct job *job)
     metric_add(succeeded ? metric_counter(job_kind_of(job->message->plan)->succeeded, "")
                          : metric_counter(job_kind_of(job->message->plan)->failed, ""),
                1);
+    pthread_mutex_lock(&job->lock); /* a listing updates the run time */
     LOG_INFO("event=job_ended job=%" PRId64 " path=%s state=%s files=%" PRIu64 " bytes=%" PRIu64
              " failed=%" PRIu64 " ms=%" PRIu64 " reason=\"%s\"",
              job->message->id, log_text(job->message->plan->path),
              succeeded ? "SUCCEEDED" : "FAILED", progress->files, progress->bytes,
              progress->files_failed, progress->run_ms, log_text(text_or_empty(progress->reason)));
+    pthread_mutex_unlock(&job->lock);
 }
 
 static void *run_job(void *context)
