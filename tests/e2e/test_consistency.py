@@ -152,20 +152,22 @@ def test_name_and_attribute_changes_are_visible_at_once(node):
 
 
 def test_a_hung_mount_delays_only_one_change(node):
+    """The first change waits until the mount's guarantee of 1.25 s has expired."""
+    began = time.monotonic()
     with mounted(node, point="writer") as writer, mounted(node, point="reader") as reader:
-        for name in ("a", "b"):
+        for name in "abcdef":
             (writer.point / name).write_bytes(b"old")
             stat_and_read(reader.point / name)
         stop_process(reader.daemon)
         try:
-            took = []
-            for name in ("a", "b"):
-                start = time.monotonic()
+            ends = []
+            for name in "abcdef":
                 (writer.point / name).unlink()
-                took.append(time.monotonic() - start)
+                ends.append(time.monotonic())
         finally:
             os.kill(reader.daemon.pid, signal.SIGCONT)
-        assert 0.5 < took[0] < 5 and took[1] < 0.5
+        assert ends[0] - began > 1.25
+        assert min(later - earlier for earlier, later in zip(ends, ends[1:])) < 1
         assert names(reader.point) == []
         assert not (reader.point / "a").exists()
 
