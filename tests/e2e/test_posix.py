@@ -151,8 +151,10 @@ def increment_counter(path, times):
 @pytest.mark.parametrize("mode", ["delete", "wal"])
 def test_processes_share_a_database(mount, mode):
     path = mount.point / "counts.db"
-    sqlite3.connect(path).executescript(
+    connection = sqlite3.connect(path)
+    connection.executescript(
         f"pragma journal_mode = {mode}; create table c (n int); insert into c values (0);")
+    connection.close()  # a connection that is open across fork(2) loses commits on any file system
     with multiprocessing.Pool(4) as pool:  # propagates exceptions from the processes
         pool.starmap(increment_counter, [(path, 10)] * 4, chunksize=1)
     assert sqlite3.connect(path).execute("select n from c").fetchone() == (40,)
