@@ -285,6 +285,7 @@ enum alx_code remote_reader_read(struct remote_reader *reader, const struct dead
 
     if (offset_bytes == 0 && length_bytes > 0 && atomic_exchange(&reader->has_first, false)) {
         *(uint8_t *)data = reader->first;
+        io_metrics_add(reader->fs->io_metrics, IO_READ_REMOTE, 1);
         data = (uint8_t *)data + 1;
         offset_bytes++;
         length_bytes--;
