@@ -38,9 +38,11 @@ def start_node(make_node):
 
 
 def as_nobody(*command, groups=()):
-    return subprocess.run([str(word) for word in command], user=NOBODY, group=NOBODY,
-                          extra_groups=groups, capture_output=True, text=True, timeout=DEADLINE_S,
-                          check=False)
+    # Not subprocess's user=: that calls fork(2), which hangs in Debian 13's gRPC library.
+    switch = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}",
+              "--groups=" + ",".join(map(str, groups)) if groups else "--clear-groups"]
+    return subprocess.run([*switch, *map(str, command)], capture_output=True, text=True,
+                          timeout=DEADLINE_S, check=False)
 
 
 def cat(node, name, groups=()):
@@ -57,7 +59,7 @@ def test_other_users_read_only_permitted_files_and_only_by_rpc(start_node):
     assert handles > 0  # root's cache handles
     found = as_nobody("find", node.ram, "-type", "f")
     assert found.stdout == "" and "Permission denied" in found.stderr
-    done = as_nobody("python3", "-c", "import socket, sys\n"
+    done = as_nobody("/usr/bin/python3", "-c", "import socket, sys\n"
                      "socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET).connect(sys.argv[1])",
                      handle_socket(node))
     assert "PermissionError" in done.stderr, done
