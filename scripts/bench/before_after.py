@@ -8,7 +8,7 @@ are in /var/tmp, and the tier is in /dev/shm. Each ratio is the median of the pe
 Requires root.
 
 With --masters, it compares the masters instead of the mounts: changes per second, restart time and
-failover time. The default is then 15 rounds, which take about 3 minutes.
+failover time. The default is then 15 rounds, which take about 7 minutes.
 """
 
 import json
@@ -164,9 +164,9 @@ def compare_masters(stack, builds, rounds):
         alternate(f"restart after a {stop}, ms", rounds,
                   lambda side, turn: restart_ms(use(side), f"/{stop}.{turn}", stop))
     pauses = [[], []]
-    for side in (0, 1, 1, 0):
+    for side in (0, 1, 1, 0) * 2:  # election timeouts are random, so this needs many samples
         use(side)
-        pauses[side] += [1000 * pause for pause in failover.measure(rounds * 2 // 3 + 1)[0]]
+        pauses[side] += [1000 * pause for pause in failover.measure(rounds)[0]]
     report("failover, ms", *pauses)
 
 
