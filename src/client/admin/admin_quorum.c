@@ -413,7 +413,9 @@ enum alx_code alx_admin_quorum(struct alx_fs *fs, uint32_t timeout_ms,
     witness = choose_witness(holder);
     if (witness == NULL && holder->queries[0].reply != NULL) {
         alx_quorum_free(&holder->quorum);
-        return alx_fail(err, ALX_UNAVAILABLE, "no master has a usable journal: run alluxio status");
+        return alx_fail(err, ALX_UNAVAILABLE,
+                        "no master can list the members: they are starting, or their journals have "
+                        "failed (see alluxio status)");
     }
     if (witness == NULL) {
         *err = holder->queries[0].request.error;
