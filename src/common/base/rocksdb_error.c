@@ -1,8 +1,25 @@
 #include "common/base/rocksdb_error.h"
 
+#include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
+
+void alx_remove_partial_options(const char *folder)
+{
+    DIR *directory = opendir(folder);
+    const struct dirent *file;
+
+    while (directory != NULL && (file = readdir(directory)) != NULL) {
+        if (strncmp(file->d_name, "OPTIONS-", 8) == 0) {
+            (void)unlinkat(dirfd(directory), file->d_name, 0); /* the next start retries */
+        }
+    }
+    if (directory != NULL) {
+        (void)closedir(directory); /* read-only */
+    }
+}
 
 enum alx_code alx_from_rocksdb(struct alx_error *err, char *text, const char *format, ...)
 {

@@ -19,6 +19,10 @@ static inline void alx_silence_rocksdb(rocksdb_options_t *options)
     rocksdb_options_set_info_log_level(options, 6);
 }
 
+/* Call after opening the database in @folder for writing. RocksDB 7.8 leaves a partial OPTIONS file
+ * each time it fails to save its options (see alx_silence_rocksdb()). */
+void alx_remove_partial_options(const char *folder);
+
 /* Set @err to "<what>: <text>" and free @text. DATA_LOSS: corrupt files. RESOURCE_EXHAUSTED (posix
  * ENOSPC): the disk is full. UNAVAILABLE: I/O error. */
 enum alx_code alx_from_rocksdb(struct alx_error *err, char *text, const char *format, ...)

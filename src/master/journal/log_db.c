@@ -556,22 +556,6 @@ static enum alx_code probe_disk(const char *folder, uint64_t bytes, struct alx_e
                : alx_fail(err, ALX_UNAVAILABLE, "writing to %s: %s", folder, strerror(error));
 }
 
-/* RocksDB cannot save its options (see alx_silence_rocksdb()), and 7.8 keeps each partial file. */
-static void remove_partial_options(const char *folder)
-{
-    DIR *directory = opendir(folder);
-    const struct dirent *file;
-
-    while (directory != NULL && (file = readdir(directory)) != NULL) {
-        if (strncmp(file->d_name, "OPTIONS-", 8) == 0) {
-            (void)unlinkat(dirfd(directory), file->d_name, 0); /* the next start retries */
-        }
-    }
-    if (directory != NULL) {
-        (void)closedir(directory); /* read-only */
-    }
-}
-
 static enum alx_code open_db(const char *folder, const struct log_state *state, enum open_mode mode,
                              struct log_db **out, struct alx_error *err)
 {
@@ -585,7 +569,7 @@ static enum alx_code open_db(const char *folder, const struct log_state *state, 
     (void)pthread_mutex_init(&db->mutex, NULL);
     if (probe_disk(folder, OPEN_BYTES + state->wal_bytes, &db->error) == ALX_OK &&
         open_rocks(db, mode, &db->error) == ALX_OK) {
-        remove_partial_options(folder);
+        alx_remove_partial_options(folder);
         log_db_trim(db);
         preallocate_wal(db);
     } else if (db->error.posix != ENOSPC) {

@@ -160,6 +160,9 @@ enum alx_code rocks_db_open(struct rocks_db *db, const char *folder, bool read_o
                                               db->tables, &text);
     }
     if (text == NULL) {
+        if (!read_only) {
+            alx_remove_partial_options(folder);
+        }
         return ALX_OK;
     }
     db->db = NULL;

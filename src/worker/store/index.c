@@ -61,7 +61,11 @@ static enum alx_code open_db(struct index *index, struct alx_error *err)
     char *text = NULL;
 
     index->db = rocksdb_open(index->options, index->path, &text);
-    return index->db != NULL ? ALX_OK : alx_from_rocksdb(err, text, "%s", index->path);
+    if (index->db == NULL) {
+        return alx_from_rocksdb(err, text, "%s", index->path);
+    }
+    alx_remove_partial_options(index->path);
+    return ALX_OK;
 }
 
 static void close_db(struct index *index)
