@@ -96,7 +96,7 @@ void alx_fs_set_interrupt(struct alx_fs *fs, alx_interrupted_fn interrupted);
 enum alx_links {
     ALX_LINKS_SHOWN,    /* followed; listings show them as links */
     ALX_LINKS_NOFOLLOW, /* the same, but a final link is not followed, as in lstat(2) */
-    ALX_LINKS_FOLLOWED, /* never followed: the caller has resolved them, like the kernel */
+    ALX_LINKS_RESOLVED, /* never followed: the caller has resolved them, like the kernel */
 };
 /* Set how @fs resolves symbolic links, for all threads. The default is ALX_LINKS_SHOWN. */
 void alx_fs_set_links(struct alx_fs *fs, enum alx_links links);

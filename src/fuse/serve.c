@@ -304,7 +304,7 @@ enum alx_code serve_mount(const struct serve_request *request, void (*ready)(voi
     }
     code = alx_fs_open(client_conf, &mount.fs, err);
     if (code == ALX_OK) {
-        alx_fs_set_links(mount.fs, ALX_LINKS_FOLLOWED);
+        alx_fs_set_links(mount.fs, ALX_LINKS_RESOLVED);
         code = check_path(&mount, request->path, err);
     }
     if (code == ALX_OK) { /* the cluster's defaults are known by now */

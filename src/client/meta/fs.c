@@ -359,14 +359,14 @@ void fs_mark_request(const struct alx_fs *fs, ProtobufCMessage *message)
 {
     /* RequestExtension.links is sent as an unknown field of the request. */
     static uint8_t values[] = {[ALX_LINKS_SHOWN] = ALLUXD__POSIX__LINKS__LINKS_SHOWN,
-                               [ALX_LINKS_NOFOLLOW] = ALLUXD__POSIX__LINKS__LINKS_MEANT,
-                               [ALX_LINKS_FOLLOWED] = ALLUXD__POSIX__LINKS__LINKS_FOLLOWED};
+                               [ALX_LINKS_NOFOLLOW] = ALLUXD__POSIX__LINKS__LINKS_NOFOLLOW,
+                               [ALX_LINKS_RESOLVED] = ALLUXD__POSIX__LINKS__LINKS_RESOLVED};
 #define FIELD(links)                                                                               \
     {                                                                                              \
         REQUEST_LINKS_FIELD, PROTOBUF_C_WIRE_TYPE_VARINT, 1, &values[links]                        \
     }
     static ProtobufCMessageUnknownField fields[] = {
-        FIELD(ALX_LINKS_SHOWN), FIELD(ALX_LINKS_NOFOLLOW), FIELD(ALX_LINKS_FOLLOWED)};
+        FIELD(ALX_LINKS_SHOWN), FIELD(ALX_LINKS_NOFOLLOW), FIELD(ALX_LINKS_RESOLVED)};
 #undef FIELD
 
     message->n_unknown_fields = 1;

@@ -19,7 +19,7 @@ static void cache_status(struct alx_fs *fs, const char *path, const struct alx_s
                          uint64_t asked_ns)
 {
     if (fs->cache != NULL &&
-        (status->link == NULL || atomic_load(&fs->links) == ALX_LINKS_FOLLOWED)) {
+        (status->link == NULL || atomic_load(&fs->links) == ALX_LINKS_RESOLVED)) {
         meta_cache_put(fs->cache, path, status, asked_ns);
     }
 }

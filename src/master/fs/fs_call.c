@@ -253,7 +253,7 @@ static bool parse_extension(struct fs_call *call, const ProtobufCMessage *reques
         const ProtobufCMessageUnknownField *field = &request->unknown_fields[i];
 
         if (field->tag == REQUEST_LINKS_FIELD && field->wire_type == PROTOBUF_C_WIRE_TYPE_VARINT &&
-            field->len == 1 && field->data[0] <= ALLUXD__POSIX__LINKS__LINKS_FOLLOWED) {
+            field->len == 1 && field->data[0] <= ALLUXD__POSIX__LINKS__LINKS_RESOLVED) {
             call->links = (Alluxd__Posix__Links)field->data[0];
         }
         if (field->tag == REQUEST_DIRECTORIES_FIELD &&

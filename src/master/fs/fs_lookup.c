@@ -88,7 +88,7 @@ enum alx_code fs_walk(struct fs_call *call, const char *path, enum fs_last last,
                       struct namespace_lookup *out)
 {
     enum alx_code code = permission_lookup(&call->caller, call->master->ns, path, out, &call->err);
-    bool follow_last = last == FS_FOLLOW && call->links < ALLUXD__POSIX__LINKS__LINKS_MEANT;
+    bool follow_last = last == FS_FOLLOW && call->links < ALLUXD__POSIX__LINKS__LINKS_NOFOLLOW;
 
     if (out->found && path == call->path) {
         fs_audit_see(call, &out->inode);
@@ -97,7 +97,7 @@ enum alx_code fs_walk(struct fs_call *call, const char *path, enum fs_last last,
         return alx_fail_posix(&call->err, ALX_ABORTED, ESTALE,
                               "the directory of %.300s was moved or replaced", path);
     }
-    if (code != ALX_OK || !out->inode.link || call->links == ALLUXD__POSIX__LINKS__LINKS_FOLLOWED ||
+    if (code != ALX_OK || !out->inode.link || call->links == ALLUXD__POSIX__LINKS__LINKS_RESOLVED ||
         (out->found && !follow_last)) {
         return code;
     }
