@@ -10,6 +10,7 @@
 #include "alluxd/posix.pb-c.h"
 #include "alluxio/block_master.pb-c.h"
 #include "alluxio/file_system_master.pb-c.h"
+#include "common/base/version.h"
 #include "common/rpc/server/server.h"
 #include "common/ufs/ufs.h"
 #include "support.h"
@@ -40,7 +41,8 @@ struct fake_master {
     _Atomic bool leaving; /* as reported by the worker */
     _Atomic int registrations, heartbeats, commits, commits_in_ufs, mount_lookups, info_lookups;
     enum alx_code refuse_commits, refuse_infos;
-    double ufs_bytes_read; /* summed up from heartbeats */
+    _Atomic bool other_protocol; /* refuse file lookups as a master of another version does */
+    double ufs_bytes_read;       /* summed up from heartbeats */
     char address_host[128], first_tier[64], node[128];
 };
 
@@ -350,6 +352,9 @@ static inline void fake_file_info(void *service, struct rpc_call *call, struct r
     (void)pthread_mutex_lock(&master->lock);
     master->info_lookups++;
     (void)alx_fail(&err, master->refuse_infos, "refused");
+    if (master->other_protocol) {
+        (void)protocol_fail_mismatch(&err, "master", PROTOCOL_VERSION + 1, PROTOCOL_VERSION);
+    }
     found = fake_find_file(master, (uint64_t)request->file_id, request->ufs_path);
     if (found != NULL) {
         file = *found;

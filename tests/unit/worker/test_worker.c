@@ -324,6 +324,27 @@ static void an_orphan_commit_is_retried_after_a_lost_reply(void **state)
     teardown(&fixture);
 }
 
+static void an_orphan_is_kept_while_the_master_speaks_another_protocol(void **state)
+{
+    struct fixture fixture;
+    char path[PATH_MAX];
+
+    (void)state;
+    setup_with_commits(&fixture);
+    (void)fake_add_file(&fixture.master, 5, 0, BLOCK_BYTES);
+    stop_worker(&fixture);
+    create_orphan(&fixture, path);
+    fixture.master.other_protocol = true;
+    start_worker(&fixture);
+    /* A second lookup shows that the worker has handled the first refusal. */
+    wait_until(fixture.master.info_lookups > 1 || access(path, F_OK) != 0);
+    assert_int_equal(access(path, F_OK), 0);
+    fixture.master.other_protocol = false;
+    wait_until(fake_has_block(&fixture.master, id_block(5, 0)));
+    assert_true(completions > 0);
+    teardown(&fixture);
+}
+
 static void a_flipped_byte_in_the_cache_is_fetched_again(void **state)
 {
     struct fixture fixture;
@@ -659,6 +680,7 @@ int main(void)
         cmocka_unit_test(the_cache_is_warm_and_listed_after_a_restart),
         cmocka_unit_test(an_orphan_is_kept_until_the_master_replies),
         cmocka_unit_test(an_orphan_commit_is_retried_after_a_lost_reply),
+        cmocka_unit_test(an_orphan_is_kept_while_the_master_speaks_another_protocol),
         cmocka_unit_test(a_flipped_byte_in_the_cache_is_fetched_again),
         cmocka_unit_test(corrupt_pages_are_not_sent_to_other_workers),
         cmocka_unit_test(load_pieces_loads_many_files_and_reports_failures),
