@@ -2,7 +2,10 @@
 #include "journal_cluster.h"
 
 #include <dlfcn.h>
+#include <glob.h>
 #include <rocksdb/c.h>
+
+#include "master/journal/journal_internal.h"
 
 static void three_masters_elect_a_leader_and_converge(void **state)
 {
@@ -415,6 +418,57 @@ static void a_master_with_a_full_disk_transfers_leadership(void **state)
     cluster_end(&cluster);
 }
 
+static struct journal *_Atomic voter;
+static _Atomic bool voted;
+
+/* Vote on the journal's thread. In a real election, the winner's first entry would follow. */
+static void vote_once_loaded(void *context, enum journal_phase phase)
+{
+    (void)context;
+    if (phase == JOURNAL_FOLLOWER) {
+        WAIT_FOR(voter != NULL);
+        voted = journal_store_vote(voter, 2, 7);
+    }
+}
+
+/* Overwrite a part of the first record in the newest WAL. */
+static void damage_wal(const struct member *member)
+{
+    char pattern[96];
+    glob_t found;
+    int fd;
+
+    (void)snprintf(pattern, sizeof(pattern), "%s/raft/*.log", member->folder);
+    assert_int_equal(glob(pattern, 0, NULL, &found), 0);
+    fd = open(found.gl_pathv[found.gl_pathc - 1], O_WRONLY | O_CLOEXEC);
+    assert_int_equal(pwrite(fd, "damage", 6, 100), 6);
+    assert_int_equal(close(fd), 0);
+    globfree(&found);
+}
+
+/* A master that dropped the vote as a torn write could vote twice in one term. */
+static void a_damaged_last_vote_is_data_loss(void **state)
+{
+    struct cluster cluster;
+    struct member *member = &cluster.members[0];
+    struct alx_error err;
+
+    (void)state;
+    cluster_init(&cluster, 3); /* the others stay down, so the vote is the only write */
+    format(member);
+    member->options.phase_changed = vote_once_loaded;
+    start(member);
+    voter = member->journal;
+    WAIT_FOR(voted);
+    stop(member);
+    damage_wal(member);
+    member->options.phase_changed = NULL;
+    start(member);
+    assert_int_equal(journal_wait_ready(member->journal, SOON_MS, &err), ALX_DATA_LOSS);
+    assert_non_null(strstr(err.message, "later writes were acknowledged"));
+    cluster_end(&cluster);
+}
+
 static void bad_members_are_refused(void **state)
 {
     static const char *const bad[] = {"127.0.0.1:19200", "localhost", "127.0.0.1:19201"};
@@ -459,6 +513,7 @@ int main(void)
         cmocka_unit_test(a_master_restored_from_an_old_copy_catches_up),
         cmocka_unit_test_prestate(a_master_with_a_full_disk_transfers_leadership, &heap[0]),
         cmocka_unit_test_prestate(a_master_with_a_full_disk_transfers_leadership, &disk[0]),
+        cmocka_unit_test(a_damaged_last_vote_is_data_loss),
         cmocka_unit_test(bad_members_are_refused),
     };
 
