@@ -331,6 +331,17 @@ def test_journals(make_node):
     assert "another master" in line and str(node.work) in line and "stop it" in line
 
 
+def test_a_journal_without_its_identity_is_reported_as_damaged(master_node):
+    """Advice to format would make the operator erase the rest of the journal."""
+    node = master_node
+    node.master.stop()
+    identity = node.work / "journal/identity"
+    identity.unlink()
+    line = refused(node, "alluxio-master")
+    assert "is damaged" in line and f"{identity} is missing" in line
+    assert "formatJournal" not in line
+
+
 def test_an_alluxio_journal_is_not_overwritten(make_node):
     """Alluxio's journal is in the same folder as ours, and is the only way to roll back."""
     node = make_node()
