@@ -130,7 +130,7 @@ def decommission_worker(node):
     cached = cache_file_of(node, "/twice")
     flip_bit(cached, 1 << 20)
     wait_until(lambda: "from=\"another worker\"" in node.worker.text(), "the damaged block is repaired from the other worker")
-    assert cached.read_text() == "only here\n" * 200000
+    assert cached.read_bytes().count(b"only here\n") == 200000  # a diff would take minutes
     worker = f"{node.host.address}:{node.worker_web_port}"
     assert "it can be stopped" in node.alluxio("fsadmin", "decommissionWorker", "--addresses", worker).stdout
     assert "DECOMMISSIONED" in node.alluxio("fsadmin", "report", "capacity", "-decommissioned").stdout

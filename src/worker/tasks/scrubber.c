@@ -10,6 +10,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/ids.h"
 #include "common/base/io_memory.h"
+#include "common/base/latch.h"
 #include "common/base/log.h"
 #include "worker/tasks/cache_task.h"
 #include "worker/tasks/content.h"
@@ -46,6 +47,35 @@ static enum alx_code take(void *context, const void *data, size_t bytes, struct 
     return ALX_OK;
 }
 
+struct claim_wait {
+    struct page_waiter waiter;
+    struct latch ended;
+};
+
+static void on_claim_end(struct page_waiter *waiter, const struct alx_error *error)
+{
+    (void)error; /* the page's state shows the result */
+    latch_done(&container_of(waiter, struct claim_wait, waiter)->ended);
+}
+
+/* Claim an absent page, after any other claim on it has ended. Return false if the holder of such a
+ * claim has stored the page. */
+static bool claim_absent_page(struct cache_file *file, uint32_t page, struct page_claim *claim)
+{
+    while (!store_claim(file, PAGE_ABSENT, page, 1, claim)) {
+        struct claim_wait wait = {.waiter.done = on_claim_end};
+
+        if (store_page_state(file, page) != PAGE_ABSENT) {
+            return false;
+        }
+        latch_init(&wait.ended, 1);
+        if (store_wait(file, page, &wait.waiter)) {
+            latch_wait(&wait.ended, 0);
+        }
+    }
+    return true;
+}
+
 static enum alx_code store_repaired_page(const struct scrubbed *found,
                                          const struct page_buffer *page_buffer,
                                          struct alx_error *err)
@@ -56,8 +86,8 @@ static enum alx_code store_repaired_page(const struct scrubbed *found,
     if (crc32c(0, page_buffer->data, page_buffer->bytes) != found->crc) {
         return alx_fail(err, ALX_DATA_LOSS, "the other worker's copy differs");
     }
-    if (!store_claim(found->damaged, PAGE_ABSENT, found->page, 1, &claim)) {
-        return ALX_OK; /* a reader was faster */
+    if (!claim_absent_page(found->damaged, found->page, &claim)) {
+        return ALX_OK; /* a reader or a replication task was faster */
     }
     code = store_reserve(found->damaged, page_buffer->bytes, err);
     if (code == ALX_OK) {
