@@ -101,6 +101,13 @@ def test_close_reports_a_failed_mmap_writeback_over_the_ring(make_node):
          "alluxio.user.rpc.retry.max.duration": "20s"}).start())  # close(2) waits for the worker
 
 
+def replies_on(processor, point):
+    with suppress(subprocess.TimeoutExpired):
+        return subprocess.run(["taskset", "-c", str(processor), "stat", "-f", str(point)],
+                              stdout=subprocess.DEVNULL, timeout=3, check=True)
+    return None
+
+
 def test_blocked_readers_block_no_others_and_are_interruptible(make_node):
     """Twenty readers wait for a hung worker. The mount stays responsive, and a signal ends them."""
     node = make_node({"alluxio.user.short.circuit.enabled": "false",
@@ -116,9 +123,10 @@ def test_blocked_readers_block_no_others_and_are_interruptible(make_node):
             time.sleep(1)
             assert all(reader.poll() is None for reader in readers)
             for processor in sorted(os.sched_getaffinity(0)):
-                subprocess.run(["taskset", "-c", str(processor), "stat", "-f", str(mount.point)],
-                               # readers wait longer
-                               stdout=subprocess.DEVNULL, timeout=40, check=True)
+                # A request that finds no free slot stays queued after one is added (see ring.h),
+                # so one attempt is not enough. The readers wait longer than this deadline.
+                wait_until(lambda processor=processor: replies_on(processor, mount.point),
+                           f"the mount replies on processor {processor}", deadline_s=20)
             for reader in readers:
                 reader.send_signal(signal.SIGTERM)
             for late in range(30):  # the signal races with the request

@@ -5,7 +5,8 @@
  * therefore costs two context switches on one processor and wakes no other. Each thread has its own
  * ring, and one queue slot that holds the request and then the reply. A thread is added when all
  * threads of a processor may block, so a slow operation delays no other. Threads stay until the
- * unmount, because a slot cannot be unregistered.
+ * unmount, because a slot cannot be unregistered. The kernel does not give a new slot the requests
+ * that are already queued: they move when the next reply is committed on that processor.
  *
  * FORGET, INTERRUPT and INIT still arrive through /dev/fuse. */
 #ifndef ALX_FUSE_RING_H
