@@ -178,15 +178,22 @@ def test_renames_and_deletes_race_with_persists(node, root, tmp_path):
     source = local_tree(tmp_path / "in", 90)
     problems = []
 
+    def is_written(channel, path):
+        try:
+            return ("d" in [info.name for info in channel.list("/")]
+                    and channel.fs("Exists", path=path).exists and channel.status(path).completed)
+        except grpc.RpcError as error:
+            # Clients retry this: the master cannot look into /d while it creates it in the UFS.
+            if error.code() == grpc.StatusCode.UNAVAILABLE:
+                return False
+            raise
+
     def rename_and_remove():
         channel = Channel(node.master_address, os.environ.get("USER", "root"))
         for number in range(90):
             path = f"/d/{number:03d}"
             try:
-                wait_until(lambda: [info for info in channel.list("/")
-                                    if info.name == "d"] and channel.fs(
-                                        "Exists", path=path).exists and
-                           channel.status(path).completed, f"{path} is written")
+                wait_until(lambda: is_written(channel, path), f"{path} is written")
                 if number % 3 == 0:
                     channel.fs("Remove", path=path)
                 elif number % 3 == 1:
