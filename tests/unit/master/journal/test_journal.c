@@ -896,12 +896,21 @@ static uint64_t crash_after(struct fixture *f, uint64_t changes, const char *che
     _Atomic uint64_t *acknowledged = map_counter(f->folder);
     uint64_t wanted = atomic_load(acknowledged) + changes, total;
     uint64_t end = clock_mono_ms(clock_real()) + READY_MS;
-    pid_t pid = fork();
+    const char *sysroot = getenv("ALLUXD_QEMU");
+    char program[PATH_MAX];
+    pid_t pid;
     int status;
 
+    assert_non_null(realpath("/proc/self/exe", program));
+    pid = fork();
     assert_true(pid >= 0);
     if (pid == 0) {
-        (void)execl("/proc/self/exe", "test_journal", f->folder, checkpoint_entries, NULL);
+        if (sysroot != NULL) { /* the kernel cannot execute an arm64 program */
+            (void)execlp("qemu-aarch64", "qemu-aarch64", "-L", sysroot, program, f->folder,
+                         checkpoint_entries, NULL);
+        } else {
+            (void)execl(program, "test_journal", f->folder, checkpoint_entries, NULL);
+        }
         _exit(2);
     }
     while (atomic_load(acknowledged) < wanted && clock_mono_ms(clock_real()) < end) {
